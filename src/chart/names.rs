@@ -57,6 +57,12 @@ impl ResourceNames {
         first.strip_suffix(&format!("-{}-0", self.stateful_set)).unwrap_or(first)
     }
 
+    /// The pod with this number. Any other text is returned as it is.
+    pub(crate) fn pod_named<'a>(&'a self, name_or_number: &'a str) -> &'a str {
+        let numbered = name_or_number.parse().ok().and_then(|number: usize| self.pods.get(number));
+        numbered.map_or(name_or_number, String::as_str)
+    }
+
     /// Whether the pod belongs to the StatefulSet, even if its ordinal exceeds the profile's
     /// `replicas`.
     pub(crate) fn is_broker_pod(&self, pod: &str) -> bool {

@@ -6,13 +6,15 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::execution::{Execution, timed_out};
-use super::{ExpectedHealth, StepId, Task, wait};
+use super::{ExpectedHealth, Plan, StepId, Task, wait};
 use crate::chart::ResourceNames;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::rabbitmq::{self, BrokerStatus, StatusQuery};
-use crate::system::secret::SecretStore;
+use crate::rabbitmq::{self, BrokerStatus};
+use crate::release::health;
+use crate::release::health::fetch::{HealthQuery, HealthReport};
+use crate::release::verdict::FailedRead;
 
 pub(crate) const STEP: StepId = StepId("verify the health");
 
@@ -32,49 +34,38 @@ impl Task for VerifyHealth {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Self(expected) = self;
-        let pods = expected.pods.iter().map(String::as_str);
-        let calls = StatusQuery::default().commands(
-            &run.plan.target,
-            pods,
-            &expected.username,
-            run.secrets,
-        );
+        let Plan { target, names, timeout, .. } = run.plan;
+        let query = HealthQuery { expected, target, names, secrets: run.secrets };
 
-        let mut problem = None;
-        let mut external_backends = None;
-        let is_decided = wait::poll(run, LIMIT.min(run.plan.timeout), || {
-            let mut answers = Vec::new();
-            for reply in run.context.tools.run_all(&calls, run.secrets) {
-                answers.push(rabbitmq::read(&reply?));
-            }
-            problem = first_problem(expected, &answers, run.secrets);
-            external_backends = answers.iter().flatten().find_map(BrokerStatus::external_login);
-
-            // Waiting does not fix a refused login or a wrong Erlang cookie.
-            Ok(Some(problem.as_ref().is_none_or(|failure| failure.kind == ErrorKind::Mismatch)))
+        let mut report = HealthReport::default();
+        wait::poll(run, LIMIT.min(*timeout), || {
+            report = query.fetch(&run.context.tools)?;
+            let is_healthy = report.problems.is_empty() && report.failed.is_empty();
+            Ok(Some(is_healthy || lasting_problem(&report).is_some()))
         })?;
 
-        if let Some(failure) = problem {
+        if let Some(failure) = lasting_problem(&report) {
             return Err(failure.into());
         }
-        if !is_decided {
-            return Err(timed_out("the brokers did not answer in time").into());
+        if let Some(problem) = report.problems.first() {
+            return Err(health::to_failure(problem).into());
         }
-        if let Some(backends) = &external_backends {
-            run.progress.message(&rabbitmq::not_tested(backends));
+        if let Some(FailedRead { read, reason, .. }) = report.failed.first() {
+            return Err(timed_out(format!("the health is unknown: `{read}`: {reason}")).into());
+        }
+
+        if let Some(backends) = report.answers.iter().find_map(BrokerStatus::external_login) {
+            run.progress.message(&rabbitmq::not_tested(&backends));
         }
         Ok(())
     }
 }
 
-/// `None` if the release is healthy.
-fn first_problem(
-    expected: &ExpectedHealth,
-    answers: &[Result<BrokerStatus, String>],
-    secrets: &SecretStore,
-) -> Option<Failure> {
-    expected.pods.iter().zip(answers).find_map(|(pod, answer)| match answer {
-        Ok(answer) => expected.problem(pod, answer, secrets),
-        Err(reason) => Some(timed_out(format!("`{pod}` did not answer: {reason}"))),
-    })
+/// A problem that waiting does not fix, such as a refused login.
+fn lasting_problem(report: &HealthReport) -> Option<Failure> {
+    report
+        .problems
+        .iter()
+        .map(health::to_failure)
+        .find(|failure| failure.kind == ErrorKind::Mismatch)
 }

@@ -351,6 +351,11 @@ fn exec_within(target: &Target, pod: &str, words: &[&str], limit: Duration) -> O
     Op::in_pod(call(target, &args)).with_timeout(limit + Duration::from_secs(10))
 }
 
+/// Starts a program that does nothing, to see whether the pod's node answers.
+pub(crate) fn exec_nothing(target: &Target, pod: &str) -> CommandSpec {
+    call(target, &["exec", pod, "--container", &target.container, "--", "true"])
+}
+
 /// Runs a shell script in a container. `timeout` ends it there if it hangs, as in [`exec`].
 pub fn exec_script(
     target: &Target,

@@ -160,7 +160,24 @@ pub fn delete_pods_and_wait(target: &Target, pods: &[String]) -> Op {
     kubectl::delete_pods_and_wait(target, pods, &SHORT_GRACE)
 }
 
+/// Deletes pods without waiting for their kubelet. Their containers may go on running.
+pub fn delete_pods_by_force(target: &Target, pods: &[String]) -> Op {
+    kubectl::delete_pods_and_wait(target, pods, &["--force", "--grace-period", "0"])
+}
+
+/// Keeps a `PersistentVolume` when its claim is deleted. That needs a permission in the whole
+/// cluster.
+pub fn retain_volume(target: &Target, volume: &str) -> Op {
+    let patch = r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#;
+    Op::unchecked(call(target, &["patch", "persistentvolume", volume, "--patch", patch]))
+}
+
 // Shell scripts
+
+/// Returns a script that moves the data of a stopped broker to `mqctl-copy-of-POD.N` in `base`.
+pub fn set_data_aside(base: &str, pod: &str) -> String {
+    format!("base={} pod={pod}\n{}", shell_words::quote(base), include_str!("set_data_aside.sh"))
+}
 
 /// Returns a script that does the same as `rabbitmqctl force_boot` on a stopped broker. It starts
 /// no Erlang VM, which would look for other brokers.

@@ -81,6 +81,10 @@ pub enum Function {
     PlaceMembers,
     #[strum(serialize = "mqctl_members:leave")]
     LeaveCluster,
+    #[strum(serialize = "mqctl_members:forget")]
+    ForgetBroker,
+    #[strum(serialize = "mqctl_members:join")]
+    JoinCluster,
     #[strum(serialize = "mqctl_streams:shrink")]
     ShrinkStreams,
     #[strum(serialize = "mqctl_streams:verify")]

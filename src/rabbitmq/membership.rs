@@ -40,6 +40,17 @@ pub(crate) fn leave(target: &Target, pod: &str, peer: &str, lost: &[&Queue]) -> 
     Function::LeaveCluster.with(json!({"peer": peer, "lost": lost})).within(LIMIT).op(target, pod)
 }
 
+/// Makes the cluster of the broker in `pod` forget another broker. It fails while that one runs.
+pub(crate) fn forget(target: &Target, pod: &str, broker: &str) -> Op {
+    Function::ForgetBroker.with(json!({"broker": broker})).within(LIMIT).op(target, pod)
+}
+
+/// Makes the broker in `pod` join the cluster of the broker `peer`, unless it is a member. That
+/// deletes its own data.
+pub(crate) fn join(target: &Target, pod: &str, peer: &str) -> Op {
+    Function::JoinCluster.with(json!({"peer": peer})).within(LIMIT).op(target, pod)
+}
+
 /// Removes the brokers in `lost` from the stream coordinator and from each stream that has another
 /// member. The command fails until these streams run. `pod` has a volume with data.
 pub(crate) fn shrink_streams(target: &Target, pod: &str, lost: &[String]) -> Op {

@@ -28,6 +28,7 @@ pub(crate) mod open_users;
 pub mod queue_repair;
 pub mod queue_report;
 pub mod queues;
+pub mod serving;
 pub mod settings;
 pub mod shovels;
 pub(crate) mod tls_login;
@@ -118,7 +119,18 @@ pub struct BrokerStatus {
     pub version: Option<String>,
     pub khepri: Option<bool>,
     pub members: Option<Vec<String>>,
+    /// The members that run and share their metadata with this broker.
     pub up: Option<Vec<String>>,
+    /// The members whose Erlang VM answers this broker.
+    #[serde(skip_serializing)]
+    pub reachable: Option<Vec<String>>,
+    /// The broker has stopped itself because it is in the minority of a network partition.
+    #[serde(skip_serializing)]
+    pub is_paused: bool,
+    #[serde(skip_serializing, default = "serving::not_asked")]
+    pub serving: Option<serving::Serving>,
+    #[serde(skip_serializing)]
+    pub has_streams: bool,
     pub alarms: Option<Vec<String>>,
     /// Bytes.
     pub memory: Option<u64>,
@@ -179,6 +191,9 @@ pub struct BrokerStatus {
     pub largest: Option<Vec<queue_report::QueueSize>>,
     #[serde(skip_serializing)]
     pub queue_report: Option<queue_report::QueueReport>,
+    /// Only with [`Detail::Impaired`].
+    #[serde(skip_serializing)]
+    pub impaired: Option<queues::ClusterQueues>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -191,8 +206,13 @@ pub struct BrokerUser {
 impl BrokerStatus {
     /// Returns whether the answer contains everything that a healthy broker must report.
     pub fn is_whole(&self) -> bool {
-        self.running == Some(false)
-            || (self.running.is_some() && self.up.is_some() && self.alarms.is_some())
+        let has_all = self.up.is_some() && self.alarms.is_some() && self.serving.is_some();
+        self.running.is_some_and(|runs| !runs || has_all)
+    }
+
+    /// The queues of the cluster that lack a leader or a member, if this broker has reported them.
+    pub fn impaired_queues(&self) -> Option<&queues::ClusterQueues> {
+        self.impaired.as_ref().or_else(|| self.queue_report.as_ref()?.impaired.as_ref())
     }
 
     pub fn store(&self) -> &'static str {

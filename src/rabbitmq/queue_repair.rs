@@ -15,6 +15,12 @@ use crate::system::process::CommandOutput;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Repair {
+    EndMaintenance,
+    OpenListeners,
+    /// Starts the broker's member of the metadata store.
+    StartKhepri,
+    /// Starts the broker's member of the stream coordinator, or replaces one that has no data.
+    StartCoordinator,
     StartVhosts,
     /// Starts classic queues and members from their data.
     Start,

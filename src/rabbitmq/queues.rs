@@ -1,5 +1,6 @@
 //! The queues of a cluster: type, state, leader, members and messages.
 
+use std::cmp::Reverse;
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
@@ -186,6 +187,14 @@ pub struct ClusterQueues {
 }
 
 impl ClusterQueues {
+    /// Chooses among the reports of several brokers, which answer at slightly different moments.
+    /// The mildest report lacks the queues that a client is just declaring.
+    pub fn mildest<'a>(reports: impl Iterator<Item = &'a Self>) -> Option<&'a Self> {
+        reports.max_by_key(|report| {
+            (report.brokers.len(), report.running.len(), Reverse(report.queues.len()))
+        })
+    }
+
     /// Returns the queues if the brokers in all these pods have answered.
     ///
     /// # Errors

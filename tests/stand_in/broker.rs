@@ -97,6 +97,8 @@ fn call_function(
         | "mqctl_cluster:require_forgotten"
         | "mqctl_cluster:shrink_quorum_queues"
         | "mqctl_definitions:delete"
+        | "mqctl_members:forget"
+        | "mqctl_members:join"
         | "mqctl_members:leave"
         | "mqctl_members:place"
         | "mqctl_streams:shrink"

@@ -1,7 +1,6 @@
 //! The protocols of a release, each with its port on this computer and its URL.
 
 use anyhow::{Context as _, Result};
-use serde_json::Value;
 use zeroize::Zeroizing;
 
 use crate::error::{ErrorKind, Failure};
@@ -60,14 +59,11 @@ pub(super) fn open_all(
 
 /// Returns the port of the pod to which a port of the Service leads.
 fn resolve_target(port: &ServicePort, pod: &BrokerPod) -> Option<u16> {
-    match &port.target_port {
-        Value::String(name) => {
-            let containers = &pod.object.spec.containers;
-            containers.iter().find_map(|container| container.resolve_port(name).parse().ok())
-        }
-        Value::Number(number) => number.as_u64()?.try_into().ok(),
-        _ => Some(port.port),
-    }
+    let target = port.target();
+    let containers = &pod.object.spec.containers;
+    let named =
+        containers.iter().find_map(|container| container.resolve_port(&target).parse().ok());
+    named.or_else(|| target.parse().ok())
 }
 
 /// Recognizes a protocol by RabbitMQ's default port, or else by the names that charts give to its

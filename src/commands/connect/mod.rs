@@ -81,7 +81,7 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &CONNECT_PERMISSIONS))?;
     require_permissions_in(&CONNECT_PERMISSIONS, &state, &release.target)?;
     let pod = require_ready_pod(&release.profile, &state)?;
-    let endpoints = endpoint::open_all(&release, &state.client_ports, pod)?;
+    let endpoints = endpoint::open_all(&release, state.client_ports(), pod)?;
 
     let needs_password = args.reveal || args.ui || args.exec;
     let password =

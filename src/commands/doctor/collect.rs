@@ -14,6 +14,7 @@ use crate::helm;
 use crate::kube::{kubectl, objects};
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
+use crate::release::health::silent_nodes;
 use crate::release::helm_records::{self, HelmRecords};
 use crate::release::observe::StateQuery;
 use crate::release::state::{BrokerPod, ClusterState, PodState};
@@ -40,10 +41,10 @@ pub(crate) struct DoctorInput<'a> {
 /// The cluster is unreachable, the permission to read it is missing, or the user presses Ctrl-C.
 pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snapshot> {
     let DoctorInput { release, secrets } = *input;
-    let Release { profile, target, names } = release;
+    let Release { target, names, .. } = release;
 
     let query = StateQuery::new(release, &[]);
-    let replies = run_in_parallel(context, &first_calls(context, input, &query), secrets)?;
+    let replies = run_first_calls(context, input, &query)?;
     context.stop_if_interrupted()?;
     let [helm, get, logs, probes @ ..] = &replies[..] else { bail!("an answer is missing") };
 
@@ -52,6 +53,13 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         lease.is_expired = context.tools.remember("leaseIsExpired", lease.is_expired);
     }
     failed.extend(read_helm_release(context, release, helm, &mut state));
+    silent_nodes::mark(&mut state.pods, &names.pods, probes);
+    let logs = if state.lost_pods().is_empty() {
+        logs
+    } else {
+        let of_others = kubectl::logs(&state.reachable(target), Some(LOG_LINES));
+        &context.tools.run(&of_others, &SecretStore::default())?
+    };
     failed.extend(unread::logs_failure(logs, &state.pods, &names.container));
 
     let pods = all_pods(names, &state);
@@ -81,7 +89,13 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     };
     let unready: Vec<&BrokerPod> =
         state.pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
-    long_log::fetch_complete(context, target, &unready, &mask_secrets, &mut outputs.logs)?;
+    long_log::fetch_complete(
+        context,
+        &state.reachable(target),
+        &unready,
+        &mask_secrets,
+        &mut outputs.logs,
+    )?;
     for logs in &mut outputs.logs {
         // Decoding joins lines. Afterwards their number no longer shows whether a log was cut.
         let whole_events = without_cut_events(logs, &pods, &names.container);
@@ -90,7 +104,29 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 
     let now = context.tools.remember("time", Timestamp(context.now().as_second()));
     let answers = SnapshotInput { state, objects, outputs, now };
-    Ok(Snapshot { target: target.clone(), ..Snapshot::new(answers, profile, names, secrets) })
+    Ok(Snapshot::new(answers, release, secrets))
+}
+
+/// Gives up the calls that hang because a node does not answer. One call reads all logs.
+fn run_first_calls(
+    context: &Context,
+    input: &DoctorInput<'_>,
+    query: &StateQuery<'_>,
+) -> Result<Vec<CommandOutput>> {
+    const LOGS: usize = 2;
+    let Release { target, names, .. } = input.release;
+    let mut give_up = |so_far: &[CommandOutput]| {
+        let silent = silent_nodes::find(&context.tools, target, &names.pods, &so_far[LOGS + 1..]);
+        silent.into_iter().flat_map(|pod| [LOGS, LOGS + 1 + pod]).collect()
+    };
+
+    let calls = first_calls(context, input, query);
+    let patience = silent_nodes::PATIENCE;
+    context
+        .tools
+        .run_all_watching(&calls, input.secrets, patience, &mut give_up)
+        .into_iter()
+        .collect()
 }
 
 /// The calls for Helm, the objects and the logs, then one probe for each pod.
@@ -180,7 +216,7 @@ fn fetch_unready_details(
         calls.push(probe_held_back_pod(target, names, &pod.name));
     }
     if needs_previous_logs {
-        calls.push(kubectl::previous_logs(target, Some(LOG_LINES)));
+        calls.push(kubectl::previous_logs(&state.reachable(target), Some(LOG_LINES)));
     }
     if needs_events {
         calls.push(kubectl::list_all(target, "events"));

@@ -59,9 +59,8 @@ impl<'a> Diagnosis<'a> {
         let shown = selected.iter().map(|(layer, _)| *layer).collect();
         let groups = group_by_cause(selected);
 
-        // A starting broker is not a finding, but the release is not healthy until the broker
-        // serves clients.
-        let is_down = filter.selects(ErrorCode::NotReady) && !snapshot.all_brokers_run();
+        // A problem that may end by itself is no error, but the release is not healthy until then.
+        let is_down = snapshot.problems.iter().any(|problem| filter.selects(problem.code));
         let threshold = if filter.strict { Severity::Warning } else { Severity::Error };
         let is_faulty = is_down || groups.iter().any(|group| group.finding.severity >= threshold);
         let verdict = Verdict::new(is_faulty, &snapshot.failed_reads);
@@ -94,7 +93,7 @@ impl<'a> Diagnosis<'a> {
         page.append(verdict::page(&self.snapshot.failed_reads));
 
         let has_errors = self.highest_severity() == Some(Severity::Error);
-        if self.verdict == Verdict::Unhealthy && !has_errors && self.starting().next().is_some() {
+        if self.verdict == Verdict::Unhealthy && !has_errors && !self.snapshot.problems.is_empty() {
             let wait = mqctl!["doctor", self.snapshot.profile.name, "--wait", "--timeout", "2m"];
             page.labeled(Style::Label, "next:", wait.comment("shows whether the brokers come up"));
         }
@@ -248,7 +247,7 @@ impl<'a> Diagnosis<'a> {
         for broker in self.starting() {
             // A replaced volume does not explain why its broker is not ready yet.
             let is_explained = self.groups.iter().any(|FindingGroup { finding, .. }| {
-                finding.code != ErrorCode::StoppedQ && finding.is_about(broker.name())
+                finding.code != ErrorCode::VolumeReplaced && finding.is_about(broker.name())
             });
             if !is_explained {
                 notes.push(format!("in progress: {}, {}", broker.name(), broker.state()));
@@ -262,6 +261,19 @@ impl<'a> Diagnosis<'a> {
                 missing.join(", "),
                 blocking.name()
             ));
+        }
+
+        // An unhealthy release always has a line that says why.
+        if notes.is_empty()
+            && self.verdict == Verdict::Unhealthy
+            && self.count_of(Severity::Error) == 0
+        {
+            notes.extend(
+                self.snapshot
+                    .problems
+                    .iter()
+                    .map(|problem| format!("in progress: {}", problem.title)),
+            );
         }
 
         let mut answers = self.snapshot.running().filter_map(|broker| broker.probe.answer.as_ref());

@@ -230,6 +230,7 @@ pub(crate) fn parse_outputs(
 /// Returns the calls that read the logs of the current containers and, if any pod has restarted, of
 /// the previous ones.
 fn log_calls(target: &Target, state: &ClusterState) -> Vec<CommandSpec> {
+    let target = &state.reachable(target);
     let mut calls = Vec::new();
     if !state.pods.is_empty() {
         calls.push(kubectl::logs(target, Some(LOG_LINES)));

@@ -18,8 +18,11 @@ use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::StateDetails;
 use crate::kube::target::Target;
 use crate::profile::Profile;
+use crate::profile::Release;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::release::events;
+use crate::release::finding::Finding;
+use crate::release::health::{ExpectedHealth, Health};
 use crate::release::state::recovery_note::RecoveryInProgress;
 use crate::release::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
 use crate::release::verdict::FailedRead;
@@ -53,8 +56,7 @@ pub struct Snapshot {
     pub now: Timestamp,
     pub profile: Profile,
     pub names: ResourceNames,
-    /// The target for commands to paste. `examine` sets it, because the profile alone may not name
-    /// all of it.
+    /// The target for commands to paste.
     pub target: Target,
     pub cluster: ClusterState,
     /// The StatefulSet as Kubernetes returns it; null if it does not exist.
@@ -66,6 +68,8 @@ pub struct Snapshot {
     pub services: Vec<Value>,
     pub brokers: Vec<BrokerSnapshot>,
     pub evidence: Evidence,
+    /// What keeps the release from being healthy.
+    pub problems: Vec<Finding>,
     /// Reads without a usable answer.
     pub failed_reads: Vec<FailedRead>,
     /// The command to run if the brokers refuse the profile's password.
@@ -104,12 +108,8 @@ pub struct BrokerSnapshot {
 
 impl Snapshot {
     /// `local` contains the secrets from the profile's sources.
-    pub fn new(
-        input: SnapshotInput,
-        profile: &Profile,
-        names: &ResourceNames,
-        local: &SecretStore,
-    ) -> Self {
+    pub fn new(input: SnapshotInput, release: &Release, local: &SecretStore) -> Self {
+        let Release { profile, target, names } = release;
         let SnapshotInput { state: cluster, objects, outputs, now } = input;
 
         let mut pods = read_brokers::all_pods(names, &cluster);
@@ -138,15 +138,18 @@ impl Snapshot {
             brokers.push(BrokerSnapshot::new(reading, probe, names, &cluster, &saved));
         }
 
+        let answers = brokers
+            .iter()
+            .filter_map(|broker| Some((broker.name(), broker.probe.answer.as_ref()?)))
+            .collect();
+        let expected = &ExpectedHealth::of(release);
+        let problems =
+            Health { expected, target, names, state: &cluster, answers, secrets: local }.problems();
+
         let services = objects.iter().filter(|object| object["kind"] == "Service");
         let evidence = brokers.iter().map(|broker| broker.evidence.clone()).collect();
         Self {
-            target: Target {
-                context: profile.context.clone(),
-                namespace: profile.namespace.to_string(),
-                container: names.container.clone(),
-                ..Target::default()
-            },
+            target: target.clone(),
             set: find_object(&objects, "StatefulSet", &names.stateful_set),
             headless: find_object(&objects, "Service", names.headless_service()),
             services: services.cloned().collect(),
@@ -157,6 +160,7 @@ impl Snapshot {
             names: names.clone(),
             cluster,
             brokers,
+            problems,
             failed_reads,
             now,
         }
@@ -321,7 +325,7 @@ impl BrokerSnapshot {
     pub fn reached(&self) -> Layer {
         match self.pod.state {
             PodState::Missing | PodState::Rejected(_) => Layer::Admission,
-            PodState::Unschedulable(_) => Layer::Scheduling,
+            PodState::Unschedulable(_) | PodState::NodeLost => Layer::Scheduling,
             PodState::ImagePullFailed(_) | PodState::Creating(_) => Layer::Image,
             PodState::Unstartable(_) | PodState::HeldBack => Layer::Start,
             _ if self.runs() && self.probe.answer.is_some() => Layer::Access,

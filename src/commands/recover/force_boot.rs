@@ -33,16 +33,16 @@ use crate::ui::output;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl force-boot prodmq --dry-run                            show the plan only
-  mqctl force-boot prodmq --node prodmq-2                      ask for the release name
-  mqctl force-boot prodmq --node prodmq-2 --confirm prodmq     for scripts
-  mqctl force-boot prodmq --node prodmq-2 --via file           restart the container")]
+  mqctl force-boot prodmq --broker prodmq-2                      ask for the release name
+  mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq     for scripts
+  mqctl force-boot prodmq --broker prodmq-2 --via file           restart the container")]
 pub struct ForceBootArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Force the broker in this pod (default: the one that stopped last)
     #[arg(long, value_name = "POD")]
-    pub node: Option<String>,
+    pub broker: Option<String>,
     /// Use this method to force the boot
     #[arg(long = "via", value_name = "VIA", value_enum, default_value_t = MethodChoice::Live)]
     pub method: MethodChoice,
@@ -67,12 +67,12 @@ pub enum MethodChoice {
 
 pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
     let method = require_method(args, context)?;
-    let requested_pod = args.node.as_deref();
 
     let mut outage =
         Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
     require_started(&outage.release.profile, &outage.state)?;
     outage.read_volumes(context, false)?;
+    let requested_pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
 
     let options = outage.strategies(requested_pod);
     show_evidence(context, &outage, &options, false)?;

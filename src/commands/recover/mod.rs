@@ -9,9 +9,11 @@ use super::deploy::steps::{pending_release, replaced_secrets};
 use crate::context::Context;
 use crate::engine::{Impact, Plan};
 use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::recovery;
 use crate::profile::Release;
+use crate::rabbitmq;
 use crate::release::observe::require_permissions_for;
 use crate::release::permissions::RECOVER_PERMISSIONS;
 use crate::release::state::recovery_note::clear_note;
@@ -66,6 +68,7 @@ mod volume_reader;
   mqctl recover prodmq                                           show the strategies and ask
   mqctl recover prodmq --strategy auto --yes                     recover without a prompt
   mqctl recover prodmq --strategy auto --dry-run -v              print the plan with its commands
+  mqctl recover prodmq --strategy replace --broker 2             give up the data of prodmq-2
   mqctl recover prodmq --evidence-only -o json | jq .verdict     print the verdict only")]
 pub struct RecoverArgs {
     /// Profile name (reads profiles/NAME.yaml)
@@ -74,14 +77,16 @@ pub struct RecoverArgs {
     /// Recovery strategy; skips the prompt
     #[arg(long, value_enum, value_name = "STRATEGY")]
     pub strategy: Option<StrategyChoice>,
-    /// Start this pod first (default: the one that stopped last)
+    /// Replace this broker, or start it first (default: the one that stopped last)
+    ///
+    /// Takes the name of its pod, or its number.
     #[arg(
         long,
         value_name = "POD",
         requires = "strategy",
         conflicts_with_all = ["evidence_only", "abandon"]
     )]
-    pub node: Option<String>,
+    pub broker: Option<String>,
     /// Save and show the evidence without starting or stopping brokers
     ///
     /// Exit code 3 means that some brokers could not be read. Without a terminal, helper pods need
@@ -111,6 +116,8 @@ pub enum StrategyChoice {
     NewestFirst,
     /// Remove a member whose volume is lost and let it join again
     Forget,
+    /// Give up the data of one broker, and let it join again
+    Replace,
     /// Force one broker to start from its own data (Mnesia)
     ForceBoot,
     /// Continue with the only volume that is left (Khepri)
@@ -127,6 +134,7 @@ impl StrategyChoice {
             Self::Together => Some(Strategy::Together),
             Self::NewestFirst => Some(Strategy::NewestFirst),
             Self::Forget => Some(Strategy::Forget),
+            Self::Replace => Some(Strategy::Replace),
             Self::ForceBoot => Some(Strategy::ForceBoot),
             Self::KhepriStandalone => Some(Strategy::KhepriStandalone),
             Self::Repair => Some(Strategy::Repair),
@@ -145,11 +153,22 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
         return abandon(context, &mut outage);
     }
 
+    // The broker to replace may run, or not answer. The plan checks all others.
+    if args.strategy == Some(StrategyChoice::Replace) {
+        let names = &outage.release.names;
+        let pod = args.broker.as_deref().map(|broker| names.pod_named(broker));
+        let selected =
+            selection::select_requested(&outage, Strategy::Replace, pod, ForceBootMethod::Live)?;
+        return run_recovery(context, &mut outage, &selected, "recover");
+    }
+
     let verdict = outage.report().verdict();
     let is_finished = outage.recovery_in_progress().is_none() && !outage.state.pods_held_back;
     match verdict {
         Verdict::Unknown => return Ok(print_verdict(context, &outage)),
-        Verdict::Healthy if is_finished => return queues::run(context, outage),
+        _ if outage.readings.evidence.healthy() && is_finished => {
+            return queues::run(context, outage);
+        }
         Verdict::Healthy | Verdict::Unhealthy => {}
     }
 
@@ -157,7 +176,8 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
     outage.read_volumes(context, args.strategy.is_none())?;
 
-    let options = outage.strategies(args.node.as_deref());
+    let requested_pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
+    let options = outage.strategies(requested_pod);
     let shows_menu = context.interactivity == Interactivity::Interactive
         && args.strategy.is_none()
         && !context.globals.dry_run
@@ -321,6 +341,18 @@ fn make_plan(
 
     if selected.abandons {
         return Ok(planner::abandon::abandon(&input)?);
+    }
+    if selected.strategy == Strategy::Replace {
+        let peer = selected.details.first.first().map_or("", String::as_str);
+        let list = rabbitmq::queues::list(&outage.release.target, peer);
+        let reply = context.tools.run(&list, &SecretStore::default())?;
+        let queues = rabbitmq::queues::read(&reply).map_err(|reason| {
+            Failure::before_changes(
+                ErrorKind::Unreachable,
+                format!("`{peer}` did not report its queues: {reason}"),
+            )
+        })?;
+        return Ok(planner::replace::replace(&input, &queues)?);
     }
     Ok(planner::recover(&input)?)
 }

@@ -9,7 +9,7 @@ use super::evidence::saved_readings::SavedReadings;
 use super::page::EvidenceReport;
 use super::planner::save_evidence;
 use super::strategy::tried::TimedOutStrategy;
-use super::strategy::{StrategyOption, evaluate_all};
+use super::strategy::{self, Strategy, StrategyOption};
 use super::volume_reader::{delete_helper_pods, read_unread_volumes};
 use crate::chart::ChartRef;
 use crate::commands::doctor::read_brokers::{BrokerReadings, ReadRequest, read_brokers};
@@ -23,7 +23,10 @@ use crate::kube::objects::stateful_set::StatefulSet;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::versions::Series;
 use crate::release::chart_match;
+use crate::release::credentials;
 use crate::release::credentials::UnfinishedRotation;
+use crate::release::health::ExpectedHealth;
+use crate::release::health::fetch::{HealthQuery, HealthReport};
 use crate::release::observe::{StateQuery, fetch_for_recovery, require_permissions_in};
 use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::release::state::recovery_note::RecoveryInProgress;
@@ -42,6 +45,8 @@ pub(crate) struct Outage {
     /// Secrets that the pods cannot start without, and that do not exist.
     pub(crate) missing_secrets: Vec<String>,
     pub(crate) rotation: Option<UnfinishedRotation>,
+    /// Empty unless all brokers run: a stopped one is the problem then.
+    pub(crate) health: HealthReport,
     saved: SavedReadings,
 }
 
@@ -65,7 +70,7 @@ impl Outage {
 
         let all_permissions = all_permissions(profile, permissions);
         let query = StateQuery::new(&release, &all_permissions);
-        let state = if permissions.is_empty() {
+        let mut state = if permissions.is_empty() {
             fetch_for_recovery(&context.tools, &query)
                 .map_err(|error| unknown(context, "Evidence", target, error))?
         } else {
@@ -81,11 +86,22 @@ impl Outage {
         let saved = state.evidence.as_ref().map(SavedReadings::read).unwrap_or_default();
         let taken = Timestamp(context.now().as_second());
         let request = ReadRequest { release: &release, state: &state, saved: &saved, taken };
-        let readings = read_brokers(context, &request)?;
+        let mut readings = read_brokers(context, &request)?;
+
+        let mut health = HealthReport::default();
+        if readings.evidence.healthy() {
+            let expected = &ExpectedHealth::of(&release);
+            let secrets = &credentials::local_to_compare(context, profile)?.secrets;
+            let query = HealthQuery { expected, target, names: &release.names, secrets };
+            health = query.ask_brokers(&context.tools, &mut state)?;
+            if readings.failed.is_empty() {
+                readings.failed.clone_from(&health.failed);
+            }
+        }
 
         let missing_secrets = fetch_missing_secrets(context, &release, &state)?;
         let rotation = state.secret.as_ref().and_then(UnfinishedRotation::of);
-        Ok(Self { release, state, readings, helper_pods, missing_secrets, rotation, saved })
+        Ok(Self { release, state, readings, helper_pods, missing_secrets, rotation, health, saved })
     }
 
     /// Reads the volumes that only helper pods can read. The user has to confirm their creation. If
@@ -133,11 +149,29 @@ impl Outage {
     /// Evaluates each strategy by the evidence, and refuses the one that has already failed.
     pub(crate) fn strategies(&self, requested_pod: Option<&str>) -> Vec<StrategyOption> {
         let evidence = &self.readings.evidence;
-        let mut options = evaluate_all(evidence, requested_pod);
+        let mut options: Vec<StrategyOption> = Strategy::ALL
+            .into_iter()
+            .map(|strategy| self.evaluate(strategy, requested_pod))
+            .collect();
         if let Some(tried) = self.tried() {
             tried.mark_refused(evidence, &self.state.restarting_pods(), &mut options);
         }
         options
+    }
+
+    /// Without a requested pod, `replace` is about the pod whose volume is on a lost node.
+    pub(crate) fn evaluate(
+        &self,
+        strategy: Strategy,
+        requested_pod: Option<&str>,
+    ) -> StrategyOption {
+        let stranded = self
+            .state
+            .stranded_pods()
+            .find(|pod| pod.has_lost_its_node() && strategy == Strategy::Replace);
+        let pod = requested_pod.or(stranded.map(|pod| pod.name.as_str()));
+        strategy::evaluate(strategy, &self.readings.evidence, pod)
+            .with_placement(&self.state, &self.release.names)
     }
 
     pub(crate) fn report(&self) -> EvidenceReport<'_> {
@@ -146,6 +180,7 @@ impl Outage {
             chart_title: self.release.profile.chart_title(),
             evidence: &self.readings.evidence,
             saved_in: &self.release.names.evidence,
+            problems: &self.health.problems,
             failed: &self.readings.failed,
             readers: &self.readings.readers,
         }

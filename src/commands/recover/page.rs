@@ -11,6 +11,7 @@ use super::evidence::shutdown_order::{Confidence, ShutdownOrder};
 use super::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource};
 use super::reason::Reason;
 use crate::kube::target::Target;
+use crate::release::finding::Finding;
 use crate::release::verdict::{self, FailedRead, Verdict};
 use crate::text::{Style, Text, text};
 use crate::ui::page::{Page, Table};
@@ -23,6 +24,8 @@ pub(crate) struct EvidenceReport<'a> {
     pub(crate) evidence: &'a Evidence,
     /// The ConfigMap in which the first readings are saved.
     pub(crate) saved_in: &'a str,
+    /// What is wrong although all brokers run.
+    pub(crate) problems: &'a [Finding],
     /// Reads without a usable answer.
     pub(crate) failed: &'a [FailedRead],
     /// Helper pods that were created to read volumes, and deleted again.
@@ -48,7 +51,7 @@ impl Fact {
 impl EvidenceReport<'_> {
     /// A broker that is ready for Kubernetes but did not answer mqctl counts as a failed read.
     pub(crate) fn verdict(&self) -> Verdict {
-        Verdict::new(!self.evidence.healthy(), self.failed)
+        Verdict::new(!self.evidence.healthy() || !self.problems.is_empty(), self.failed)
     }
 
     pub(crate) fn page(&self) -> Page {
@@ -65,6 +68,19 @@ impl EvidenceReport<'_> {
                 let summary = ": no broker is known to have stopped; nothing was changed";
                 page.line(text![headline, summary]);
                 page.append(verdict::page(self.failed));
+            }
+            Verdict::Unhealthy if self.evidence.healthy() => {
+                page.line(text![headline, ", although all brokers run"]);
+                for problem in self.problems {
+                    page.lines(
+                        std::iter::once(&problem.title)
+                            .chain(&problem.evidence)
+                            .map(|line| format!("  {line}")),
+                    );
+                }
+                if let Some(first) = self.problems.first() {
+                    page.labeled(Style::Label, "next:", &first.fix);
+                }
             }
             Verdict::Unhealthy => {
                 page.line(text![headline, ": ", self.summary()]);

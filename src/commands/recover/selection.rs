@@ -5,7 +5,7 @@ use anyhow::Result;
 use super::outage::Outage;
 use super::planner::start_first::ForceBootMethod;
 use super::strategy::table::{self, EXPLANATION, last_resort, rebuild_hint};
-use super::strategy::{Strategy, StrategyDetails, StrategyOption, evaluate, recommended};
+use super::strategy::{Strategy, StrategyDetails, StrategyOption, recommended};
 use super::{RecoverArgs, StrategyChoice, make_plan};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
@@ -43,8 +43,8 @@ pub(super) fn select(
     options: &[StrategyOption],
 ) -> Result<Option<SelectedStrategy>> {
     if let Some(strategy) = args.strategy.and_then(StrategyChoice::strategy) {
-        return select_requested(outage, strategy, args.node.as_deref(), ForceBootMethod::Live)
-            .map(Some);
+        let pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
+        return select_requested(outage, strategy, pod, ForceBootMethod::Live).map(Some);
     }
 
     // An interrupted recovery continues, unless a strategy did not help and this one is refused.
@@ -85,7 +85,7 @@ pub(super) fn select_requested(
     force_boot_method: ForceBootMethod,
 ) -> Result<SelectedStrategy> {
     let evidence = &outage.readings.evidence;
-    let requested = evaluate(strategy, evidence, requested_pod);
+    let requested = outage.evaluate(strategy, requested_pod);
     let is_refused = requested.details.is_err();
 
     if let Some(interrupted) = resumable(outage) {

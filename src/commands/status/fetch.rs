@@ -19,6 +19,7 @@ use crate::profile::definitions::{Definitions, DefinitionsFile};
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::rabbitmq::{self, queue_report};
 use crate::release::drift::{self, DriftInput};
+use crate::release::health::{ExpectedHealth, Health, silent_nodes};
 use crate::release::helm_records::{self, HelmRecords};
 use crate::release::observe::{StateQuery, fetch_recovery_note};
 use crate::release::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
@@ -43,18 +44,22 @@ pub(super) fn report<'a>(
     let status = drift::status_query(profile, definitions.as_ref()).with(queue_report::DETAILS);
     let pods = names.pods.iter().map(String::as_str);
     let mut calls = query.calls();
+    let first_broker = calls.len();
     calls.extend(status.commands(target, pods, &profile.credentials.username, secrets));
     calls.extend(helm_records::call(release));
 
     // A broker that hangs must not hide what the others report.
     let mut interim = None;
-    let replies = context.tools.run_all_reporting(&calls, secrets, PATIENCE, &mut |so_far| {
+    let replies = context.tools.run_all_watching(&calls, secrets, PATIENCE, &mut |so_far| {
         interim = show_interim(context, release, secrets, so_far);
+        let silent =
+            silent_nodes::find(&context.tools, target, &names.pods, &so_far[first_broker..]);
+        silent.into_iter().map(|pod| first_broker + pod).collect()
     });
     drop(interim);
 
     let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
-    from_replies(context, release, secrets, definitions, &replies)
+    from_replies(context, release, secrets, definitions, &replies, true)
 }
 
 fn show_interim(
@@ -76,7 +81,7 @@ fn show_interim(
         return None;
     }
 
-    let mut page = from_replies(context, release, secrets, None, replies).ok()?.page();
+    let mut page = from_replies(context, release, secrets, None, replies, false).ok()?.page();
     page.line(format!("still waiting for {}", awaited.join(", ")));
     InterimPage::show(&page)
 }
@@ -88,6 +93,7 @@ fn from_replies<'a>(
     secrets: &'a SecretStore,
     definitions: Option<Definitions>,
     replies: &[CommandOutput],
+    are_final: bool,
 ) -> Result<StatusReport<'a>> {
     let Release { target, names, .. } = release;
     let query = StateQuery::new(release, &[]);
@@ -115,6 +121,9 @@ fn from_replies<'a>(
     }
 
     // The brokers.
+    if are_final {
+        silent_nodes::mark(&mut state.pods, &names.pods, broker_replies);
+    }
     let answers: Vec<_> = broker_replies.iter().map(rabbitmq::read).collect();
     for (name, reply) in names.pods.iter().zip(broker_replies) {
         if let Some(pod) = state.pods.iter().find(|pod| pod.name == *name) {
@@ -127,17 +136,21 @@ fn from_replies<'a>(
         failed.push(FailedRead::from_error("kubectl get configmap", error));
     }
     let scaled_to_zero = fetch_scaled_to_zero(context, target, &state)?;
-    fetch_boot_phases(context, target, &mut state.pods)?;
+    fetch_boot_phases(context, &state.reachable(target), &mut state.pods)?;
 
     let mut queues = Queues::from_answers(&answers, &state.expected_pods(names));
     failed.extend(queues.failed.take());
 
-    let answered = names
+    let answered: Vec<_> = names
         .pods
         .iter()
         .zip(&answers)
         .filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)))
         .collect();
+    let expected = &ExpectedHealth::of(release);
+    let health =
+        Health { expected, target, names, state: &state, answers: answered.clone(), secrets };
+    let problems = health.problems();
     let drift = DriftInput { release, state: &state, answers: answered, definitions }.differences();
 
     Ok(StatusReport {
@@ -147,6 +160,7 @@ fn from_replies<'a>(
         answers,
         queues,
         secrets,
+        problems,
         drift,
         scaled_to_zero,
         failed,

@@ -27,6 +27,7 @@ impl StatusReport<'_> {
             "target": self.release.target,
             "verdict": self.verdict().word(),
             "state": self.phase().to_string(),
+            "problems": self.problems,
             "failedReads": self.failed,
             "release": release,
             "nodes": self.brokers_json(),

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use super::report::{Phase, StatusReport};
 use crate::chart::profile_hint;
+use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
-use crate::rabbitmq::{self, BrokerStatus, alarm};
+use crate::rabbitmq::{self, BrokerStatus};
 use crate::release::credentials::outdated::Outdated;
 use crate::release::drift::DriftKind;
 use crate::release::external_service;
@@ -179,11 +180,9 @@ impl StatusReport<'_> {
             facts.push(fact("record", text![problem, ": ", repair]));
         }
 
-        // Each broker reports the alarms of the whole cluster.
-        let alarms: BTreeSet<&String> =
-            self.running().filter_map(|broker| broker.alarms.as_ref()).flatten().collect();
-        for term in alarms {
-            facts.push(fact(Style::Bad.text("alarm"), alarm::describe(term)));
+        // The table of brokers shows which of them are not ready.
+        for problem in self.problems.iter().filter(|problem| problem.code != ErrorCode::NotReady) {
+            facts.push(fact(Style::Bad.text("problem"), &problem.title));
         }
 
         if let Some(missing) = &self.queues.missing_copies {

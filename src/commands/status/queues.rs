@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::commands::doctor::snapshot::USUAL_START;
-use crate::commands::recover::queues::faults;
 use crate::rabbitmq::queue_report::{LARGEST, QueueSize};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
 use crate::rabbitmq::{BrokerStatus, pod_of};
+use crate::release::health::queue_faults;
 use crate::release::verdict::FailedRead;
 
 pub(super) struct Queues {
@@ -59,11 +59,6 @@ impl Queues {
         queues
     }
 
-    /// Whether a queue certainly does not serve clients.
-    pub(super) fn has_fault(&self) -> bool {
-        self.states.iter().flatten().any(|(state, _)| *state != QueueState::Running)
-    }
-
     /// A text such as `35 running` or `35: 33 running, 2 without a majority`.
     pub(super) fn describe(&self) -> Option<String> {
         let states = self.states.iter().flatten();
@@ -106,7 +101,7 @@ impl MissingCopies {
             uptime.is_some_and(|seconds| seconds < USUAL_START.unsigned_abs())
         };
 
-        let faults = faults::find(impaired, pods);
+        let faults = queue_faults::find(impaired, pods);
         let lacking: Vec<_> =
             faults.iter().filter(|fault| fault.lacks_copies(has_just_started)).collect();
         if lacking.is_empty() {
@@ -114,8 +109,8 @@ impl MissingCopies {
         }
 
         Some(Self {
-            message: faults::describe_missing_copies(&lacking),
-            details: faults::describe(lacking),
+            message: queue_faults::describe_missing_copies(&lacking),
+            details: queue_faults::describe(lacking),
         })
     }
 }

@@ -8,6 +8,7 @@ use crate::kube::objects::Service;
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::release::drift::Difference;
+use crate::release::finding::Finding;
 use crate::release::helm_records::HelmRecords;
 use crate::release::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
 use crate::release::verdict::{FailedRead, Verdict};
@@ -22,6 +23,8 @@ pub(super) struct StatusReport<'a> {
     pub(super) answers: Vec<Result<BrokerStatus, String>>,
     pub(super) queues: Queues,
     pub(super) secrets: &'a SecretStore,
+    /// What keeps the release from being healthy.
+    pub(super) problems: Vec<Finding>,
     pub(super) drift: Vec<Difference>,
     /// Who stopped the cluster by scaling it to zero.
     pub(super) scaled_to_zero: Option<ScaledToZero>,
@@ -50,7 +53,7 @@ pub(super) enum Phase {
 
 impl StatusReport<'_> {
     pub(super) fn verdict(&self) -> Verdict {
-        Verdict::new(self.phase() != Phase::Running, &self.failed)
+        Verdict::new(!self.problems.is_empty(), &self.failed)
     }
 
     pub(super) fn phase(&self) -> Phase {
@@ -62,7 +65,7 @@ impl StatusReport<'_> {
         }
 
         if self.running().next().is_some() || self.state.ready().next().is_some() {
-            if self.is_faulty() { Phase::Degraded } else { Phase::Running }
+            if self.problems.is_empty() { Phase::Running } else { Phase::Degraded }
         } else if self.scaled_to_zero.is_some() {
             Phase::Stopped
         } else if self.state.pods.iter().any(BrokerPod::is_running) {
@@ -70,23 +73,6 @@ impl StatusReport<'_> {
         } else {
             Phase::Down
         }
-    }
-
-    /// Whether at least one fault is certain. A broker that did not answer is not a fault.
-    fn is_faulty(&self) -> bool {
-        let size = self.answers.len();
-        let is_impaired = |broker: &BrokerStatus| {
-            let misses_members = broker.up.as_ref().is_some_and(|up| up.len() != size);
-            let has_alarm = broker.alarms.as_ref().is_some_and(|alarms| !alarms.is_empty());
-            misses_members || has_alarm
-        };
-
-        self.state.ready().count() < size
-            || self.answers.iter().flatten().any(|broker| broker.running == Some(false))
-            || self.running().any(is_impaired)
-            || self.queues.has_fault()
-            || self.state.rebuild().is_some()
-            || self.credentials_agree() == Some(false)
     }
 
     /// The answers of the brokers that have booted.

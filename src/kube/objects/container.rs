@@ -36,6 +36,10 @@ impl Container {
         self.env.iter().filter(|variable| variable.name == name).find_map(EnvVar::value)
     }
 
+    pub fn has_port(&self, number: &str) -> bool {
+        self.ports.iter().any(|port| port.container_port.0 == number)
+    }
+
     /// Returns the number of a named port. A number or an unknown name is returned as it is.
     pub fn resolve_port<'a>(&'a self, port: &'a str) -> &'a str {
         self.ports

@@ -58,6 +58,17 @@ struct Ingress {
     hostname: Option<String>,
 }
 
+impl ServicePort {
+    /// The number or the name of the port in the pod.
+    pub fn target(&self) -> String {
+        match &self.target_port {
+            Value::String(name) => name.clone(),
+            Value::Number(number) => number.to_string(),
+            _ => self.port.to_string(),
+        }
+    }
+}
+
 impl Service {
     pub fn service_type(&self) -> &str {
         self.spec.r#type.as_deref().unwrap_or("ClusterIP")

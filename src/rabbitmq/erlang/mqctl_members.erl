@@ -2,7 +2,7 @@
 %% repeated.
 -module(mqctl_members).
 
--export([place/1, leave/1, lock/0, ordinal/1]).
+-export([place/1, leave/1, forget/1, join/1, restore_stream_coordinator/0, lock/0, ordinal/1]).
 
 
 %% A call goes on in the broker if mqctl is killed. The next one waits here until that has ended.
@@ -146,6 +146,60 @@ grow_stream_coordinator(Staying) ->
     end.
 
 
+%% Starts this broker's member of the coordinator. One without data must leave first, because it has forgotten its votes.
+-spec restore_stream_coordinator() -> ok.
+restore_stream_coordinator() ->
+    Id = rabbit_stream_coordinator,
+    catch ra:restart_server(coordination, {Id, node()}),
+    Others = [ {Id, Broker} || Broker <- mqctl_versions:running_members(), is_pid(ask(Broker, erlang, whereis, [Id])) ],
+    case is_pid(whereis(Id)) of
+        true ->
+            ok;
+        false when Others =:= [] ->
+            mqctl_errors:fail("no other broker runs the stream coordinator");
+        false ->
+            leave_stream_coordinator(element(2, hd(Others))),
+            grow_stream_coordinator([node() | [ Broker || {_, Broker} <- Others ]])
+    end.
+
+
+%% Removes a broker that does not run from the cluster, with its classic queues and its members of quorum queues.
+-spec forget(map()) -> ok.
+forget(#{<<"broker">> := Name}) ->
+    lock(),
+    Broker = binary_to_atom(Name, utf8),
+    (catch erpc:call(Broker, rabbit, is_running, [], 5000)) =:= true andalso mqctl_errors:fail("~s still runs", [Broker]),
+
+    %% The connection to a node that was switched off ends only after a minute.
+    erlang:disconnect_node(Broker),
+    IsMember = fun() -> lists:member(Broker, mqctl_versions:members()) end,
+    Result = IsMember() andalso (catch mqctl_versions:forget(Broker, node())),
+    IsMember() andalso mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]),
+
+    rabbit_quorum_queue:shrink_all(Broker),
+    %% RabbitMQ 3.10 refuses this. Its coordinator starts the member again when the broker returns.
+    [ catch delete_member(Queue, Broker, [])
+      || Queue <- mqctl_queues:shared(), mqctl_queues:type(Queue) =:= stream, lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
+    ok.
+
+
+%% Makes a broker that has started alone join the cluster of `peer`. Peer discovery does not, if the first pod is the new one.
+-spec join(map()) -> ok.
+join(#{<<"peer">> := PeerName}) ->
+    lock(),
+    Peer = binary_to_atom(PeerName, utf8),
+    rabbit:is_booting() andalso mqctl_errors:fail("the broker is booting"),
+    case is_member_for(Peer) of
+        true ->
+            ok;
+        false ->
+            ok = rabbit:stop(),
+            ok = mqctl_versions:join(Peer)
+    end,
+    rabbit:is_running() orelse rabbit:start(),
+    ok.
+
+
 %% Stops this broker, makes the cluster of `peer` forget it, and renames its data folder. Fails, and the broker runs on, if it
 %% has a member of a queue, or a classic queue that is not in `lost`.
 %%
@@ -179,7 +233,7 @@ leave_cluster(Peer, Lost) ->
     New =/= [] andalso rabbit:start(),
     refuse_for(New),
 
-    Result = (catch mqctl_versions:forget_this_broker(Peer)),
+    Result = (catch mqctl_versions:forget(node(), Peer)),
     is_member_for(Peer) andalso mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]).
 
 

@@ -18,6 +18,16 @@ repair(#{<<"repair">> := Repair, <<"broker">> := Broker, <<"names">> := Names}) 
 repair(start_vhosts, Wanted, _Job) ->
     lists:append([ attempt(Name, fun() -> start_vhost(Vhost) end)
                    || Vhost <- rabbit_vhost:list_names(), Name <- [mqctl_text:from_bytes(Vhost)], is_map_key(Name, Wanted) ]);
+repair(end_maintenance, _Wanted, _Job) ->
+    attempt(node(), fun() -> ok = rabbit_maintenance:revive() end);
+repair(open_listeners, _Wanted, _Job) ->
+    %% Only a start creates a listener that was stopped, instead of suspended.
+    [ catch ranch:resume_listener(Listener) || {Listener, _} <- ranch_server:get_listener_sups() ],
+    attempt(node(), fun() -> mqctl_health:closed_ports() =:= [] orelse restart_broker() end);
+repair(start_khepri, _Wanted, _Job) ->
+    attempt(node(), fun() -> mqctl_health:raft_role(rabbitmq_metadata) =/= down orelse restart_broker() end);
+repair(start_coordinator, _Wanted, _Job) ->
+    attempt(node(), fun() -> mqctl_members:restore_stream_coordinator() end);
 repair(restart_broker, _Wanted, _Job) ->
     attempt(node(), fun() -> is_pid(whereis(ra_log_wal)) orelse restart_broker() end);
 repair(Repair, Wanted, #{broker := Broker} = Job) ->

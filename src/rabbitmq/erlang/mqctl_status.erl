@@ -7,13 +7,14 @@
 -spec read(map()) -> map().
 read(#{<<"details">> := Details} = Input) ->
     IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
-    Always = [node, version, khepri, members, up, alarms, memory, memoryLimit, diskFree, uptime],
+    Always = [node, version, khepri, members, isPaused, alarms, memory, memoryLimit, diskFree, uptime],
     Credentials = [authBackends, cookie, cookieFile, login],
-    WhileRunning = [flagsOff, users | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
+    WhileRunning = [flagsOff, users, serving | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
 
     Fields = Always ++ Credentials ++ [ Field || IsRunning =:= true, Field <- WhileRunning ],
-    Facts = maps:from_list([ {Field, mqctl_errors:or_null(fun() -> fact(Field, Input) end)} || Field <- Fields ]),
-    maps:merge(Facts#{running => IsRunning}, totals(IsRunning)).
+    Peers = try mqctl_health:peers() catch _:_ -> #{} end,
+    Facts = maps:from_list([ {Field, mqctl_errors:or_null(fun() -> fact(Field, maps:merge(Input, Peers)) end)} || Field <- Fields ]),
+    maps:merge(maps:merge(Facts#{running => IsRunning}, Peers), totals(IsRunning)).
 
 
 fact(node, _) ->
@@ -24,8 +25,11 @@ fact(khepri, _) ->
     mqctl_versions:uses_khepri();
 fact(members, _) ->
     lists:sort(mqctl_versions:members());
-fact(up, _) ->
-    lists:sort(mqctl_versions:running_members());
+fact(isPaused, _) ->
+    %% This process waits for the end of a partition while the broker is in the minority.
+    is_pid(whereis(rabbit_outside_app_process));
+fact(serving, _) ->
+    mqctl_health:serving();
 fact(alarms, _) ->
     [ list_to_binary(io_lib:format("~0p", [Alarm])) || Alarm <- rabbit:alarms() ];
 fact(memory, _) ->
@@ -78,9 +82,9 @@ fact(largest, #{<<"largest">> := Count}) ->
       || {Size, Vhost, Name} <- lists:sublist(lists:reverse(lists:sort(Sizes)), Count) ];
 fact(impaired, _) ->
     mqctl_queues:report(impaired, false);
-fact(queueReport, Input) ->
+fact(queueReport, #{up := Up} = Input) ->
     %% The first broker asks all others.
-    true = lists:min(mqctl_versions:running_members()) =:= node(),
+    true = lists:min(Up) =:= node(),
     #{total => length(mqctl_queues:all()), impaired => mqctl_errors:or_null(fun() -> fact(impaired, Input) end)}.
 
 
@@ -123,6 +127,7 @@ totals(true) ->
         {Ready, Unacked} = lists:unzip(Metrics),
         #{
           queues => length(Queues),
+          hasStreams => lists:member(rabbit_stream_queue, Types),
           leaders => length([ Queue || Queue <- Queues, (catch amqqueue:qnode(Queue)) =:= node() ]),
           countable => length([ Type || Type <- Types, lists:member(Type, WithMetrics) ]),
           counted => length(Metrics),

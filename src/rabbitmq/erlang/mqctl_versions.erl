@@ -1,7 +1,7 @@
 %% All differences between RabbitMQ 3.10 and 4.3. The older call is the second one in each function.
 -module(mqctl_versions).
 
--export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_folder/0, forget_this_broker/1]).
+-export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_folder/0, forget/2, join/1]).
 -export([durable_queues/0, member_brokers/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
 -export([can_shrink_raft_cluster/0, setting_aliases/1]).
 
@@ -48,12 +48,21 @@ data_folder() ->
     end.
 
 
--spec forget_this_broker(node()) -> term().
-forget_this_broker(Peer) ->
+-spec join(node()) -> term().
+join(Peer) ->
     try
-        erpc:call(Peer, rabbit_db_cluster, forget_member, [node(), false], 60000)
+        rabbit_db_cluster:join(Peer, disc)
     catch
-        error:{exception, undef, _} -> erpc:call(Peer, rabbit_mnesia, forget_cluster_node, [node(), false], 60000)
+        error:undef -> rabbit_mnesia:join_cluster(Peer, disc)
+    end.
+
+
+-spec forget(node(), node()) -> term().
+forget(Broker, Peer) ->
+    try
+        erpc:call(Peer, rabbit_db_cluster, forget_member, [Broker, false], 60000)
+    catch
+        error:{exception, undef, _} -> erpc:call(Peer, rabbit_mnesia, forget_cluster_node, [Broker, false], 60000)
     end.
 
 

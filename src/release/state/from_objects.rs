@@ -87,7 +87,7 @@ impl ClusterState {
             self.hides_not_ready_pods |= service.hides_not_ready_pods();
         }
         if name == names.client_service() {
-            self.client_ports.clone_from(&service.spec.ports);
+            self.client_service = Some(service.clone());
         }
         if !service.metadata.is_owned_by(rabbitmq_cluster::KIND) {
             self.service_without_operator = Some(name.clone());

@@ -10,6 +10,7 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::rabbitmq_cluster::RabbitmqCluster;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::objects::{ConfigMap, Event, Service, ServicePort};
+use crate::kube::target::Target;
 use crate::profile::Profile;
 use crate::rabbitmq::versions::Series;
 use crate::system::secret::SecretStore;
@@ -67,8 +68,8 @@ pub struct ClusterState {
     pub services: Vec<String>,
     /// One of the `services` that no RabbitmqCluster owns.
     pub service_without_operator: Option<String>,
-    /// The ports of the Service for clients inside the cluster.
-    pub client_ports: Vec<ServicePort>,
+    /// The Service for clients inside the cluster.
+    pub client_service: Option<Service>,
     /// Whether the headless Service publishes only ready pods.
     pub hides_not_ready_pods: bool,
     /// The chart's Services that clients outside the cluster can reach.
@@ -156,6 +157,10 @@ impl ClusterState {
         Some(&self.stateful_set.as_ref()?.spec)
     }
 
+    pub fn client_ports(&self) -> &[ServicePort] {
+        self.client_service.as_ref().map_or(&[], |service| &service.spec.ports)
+    }
+
     pub fn pod_spec(&self) -> Option<&PodSpec> {
         self.stateful_set.as_ref().map(BrokerSet::pod_spec)
     }
@@ -207,6 +212,26 @@ impl ClusterState {
     /// The pods that serve clients.
     pub(crate) fn ready(&self) -> impl Iterator<Item = &str> {
         self.pods.iter().filter(|pod| pod.state == PodState::Ready).map(|pod| pod.name.as_str())
+    }
+
+    /// The names of the pods whose nodes do not answer.
+    pub(crate) fn lost_pods(&self) -> Vec<&str> {
+        let lost = self.pods.iter().filter(|pod| pod.state == PodState::NodeLost);
+        lost.map(|pod| pod.name.as_str()).collect()
+    }
+
+    /// The target without the [`Self::lost_pods`], whose logs kubectl would wait for.
+    pub(crate) fn reachable(&self, target: &Target) -> Target {
+        let mut target = target.clone();
+        for pod in self.lost_pods() {
+            target.broker_selector += &format!(",statefulset.kubernetes.io/pod-name!={pod}");
+        }
+        target
+    }
+
+    /// The pods that cannot start where their volumes are.
+    pub(crate) fn stranded_pods(&self) -> impl Iterator<Item = &BrokerPod> {
+        self.pods.iter().filter(|pod| pod.state == PodState::NodeLost || pod.has_lost_its_node())
     }
 
     /// The names of the pods whose broker container has restarted more than once.

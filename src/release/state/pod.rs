@@ -76,6 +76,8 @@ pub enum PodState {
     /// The container ended and waits for its next start.
     Crashed(String),
     Terminating,
+    /// The node does not answer. What Kubernetes reports of the containers is outdated.
+    NodeLost,
     Ready,
 }
 
@@ -87,6 +89,7 @@ impl BrokerPod {
         let broker = status.container(container);
         let started = broker.and_then(ContainerStatus::started);
         let state = match metadata.deletion_timestamp {
+            _ if status.is_node_lost() => PodState::NodeLost,
             Some(_) => PodState::Terminating,
             None => status.state(broker),
         };
@@ -127,6 +130,25 @@ impl BrokerPod {
         }
     }
 
+    /// Whether the pod waits for the node of its local volume, and that node is deleted or does not
+    /// answer. The scheduler gives one reason for each node, and any other reason may be that of
+    /// this node. The taint of a control plane is no such reason.
+    pub fn has_lost_its_node(&self) -> bool {
+        let PodState::Unschedulable(message) = &self.state else { return false };
+        let Some((_, reasons)) = message.split_once("available: ") else { return false };
+        let reasons = reasons.split(". ").next().unwrap_or_default();
+
+        let is_about_volume = |reason: &str| {
+            reason.contains("volume node affinity conflict")
+                || reason.contains("PersistentVolume's node affinity")
+        };
+        let is_harmless = |reason: &str| {
+            let taints = ["node.kubernetes.io/unreachable", "node-role.kubernetes.io/"];
+            is_about_volume(reason) || taints.iter().any(|taint| reason.contains(taint))
+        };
+        is_about_volume(reasons) && reasons.split(", ").all(is_harmless)
+    }
+
     pub fn ordinal(&self) -> Option<usize> {
         self.name.rsplit('-').next()?.parse().ok()
     }
@@ -158,7 +180,7 @@ impl PodState {
     /// How many tenths of the start are done, for the progress bar.
     pub fn tenths(&self) -> u64 {
         match self {
-            Self::Missing | Self::Rejected(_) | Self::Unschedulable(_) => 0,
+            Self::Missing | Self::Rejected(_) | Self::Unschedulable(_) | Self::NodeLost => 0,
             Self::ImagePullFailed(_)
             | Self::Creating(_)
             | Self::Unstartable(_)
@@ -182,6 +204,7 @@ impl fmt::Display for PodState {
             Self::Booting(phase) => write!(formatter, "{phase}"),
             Self::Crashed(message) => write!(formatter, "crashed: {message}"),
             Self::Terminating => formatter.write_str("stopping"),
+            Self::NodeLost => formatter.write_str("its node does not answer"),
             Self::Ready => formatter.write_str("ready"),
         }
     }
@@ -196,6 +219,14 @@ pub(crate) fn image_parts(image: &str) -> Option<(&str, &str)> {
 }
 
 impl PodStatus {
+    /// The node controller changes only the condition `Ready` of a lost node's pods. The kubelet
+    /// would change `ContainersReady` with it, or give a message about a readiness gate.
+    fn is_node_lost(&self) -> bool {
+        let is_marked =
+            self.condition("Ready", "False").is_some_and(|ready| ready.message.is_empty());
+        is_marked && self.phase == "Running" && self.condition("ContainersReady", "True").is_some()
+    }
+
     fn state(&self, broker: Option<&ContainerStatus>) -> PodState {
         if let Some(condition) = self.condition("PodScheduled", "False") {
             let message =

@@ -79,6 +79,7 @@ pub enum Strategy {
     Together,
     NewestFirst,
     Forget,
+    Replace,
     ForceBoot,
     KhepriStandalone,
     /// Repairs the cluster after a refused upgrade to 4.3.
@@ -86,10 +87,11 @@ pub enum Strategy {
 }
 
 impl Strategy {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Together,
         Self::NewestFirst,
         Self::Forget,
+        Self::Replace,
         Self::ForceBoot,
         Self::KhepriStandalone,
         Self::Repair,
@@ -102,7 +104,7 @@ impl Strategy {
 
     /// Whether the strategy can lose data permanently.
     pub fn destroys(self) -> bool {
-        matches!(self, Self::Forget | Self::ForceBoot | Self::KhepriStandalone)
+        matches!(self, Self::Forget | Self::Replace | Self::ForceBoot | Self::KhepriStandalone)
     }
 
     /// The estimated seconds for reading the evidence and running the strategy, on a computer that
@@ -111,7 +113,7 @@ impl Strategy {
         match self {
             Self::Together => 30,
             Self::NewestFirst | Self::ForceBoot => 60,
-            Self::Forget | Self::KhepriStandalone | Self::Repair => 90,
+            Self::Forget | Self::Replace | Self::KhepriStandalone | Self::Repair => 90,
         }
     }
 }
@@ -128,6 +130,9 @@ pub struct StrategyDetails {
     /// Those members of `lost` that have started as separate brokers since.
     #[serde(rename = "strangers")]
     pub separate_brokers: Vec<String>,
+    /// The volume of the replaced broker is out of reach, so it gets a new one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub deletes_claim: bool,
     /// The repair after a refused upgrade to 4.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<MetadataRepair>,

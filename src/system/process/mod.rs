@@ -33,6 +33,9 @@ mod user_programs;
 /// The signal of Ctrl-C. The terminal sends it to the child processes, too.
 const SIGINT: i32 = 2;
 
+/// How soon mqctl notices that a call is given up, or has reached its time limit.
+const WAIT_SLICE: Duration = Duration::from_millis(200);
+
 /// A program that mqctl starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Program {
@@ -225,7 +228,7 @@ impl CommandRunner {
     /// # Errors
     /// The program cannot be started, or the secret for a placeholder is missing.
     pub fn run(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<CommandOutput> {
-        self.answer(call, &mut || self.run_child(call, secrets))
+        self.answer(call, &mut || self.run_child(call, secrets, &AtomicBool::new(false)))
     }
 
     /// Runs several calls in parallel. The results are in the order of the calls.
@@ -234,28 +237,31 @@ impl CommandRunner {
         calls: &[CommandSpec],
         secrets: &SecretStore,
     ) -> Vec<Result<CommandOutput>> {
-        self.run_all_reporting(calls, secrets, Duration::MAX, &mut |_| {})
+        self.run_all_watching(calls, secrets, Duration::MAX, &mut |_| Vec::new())
     }
 
     /// Like [`Self::run_all`]. If calls still run after `patience`, `meanwhile` gets the replies so
-    /// far, once. A call that has not ended counts there as timed out.
-    pub(crate) fn run_all_reporting(
+    /// far, once. A call that has not ended counts there as timed out. `meanwhile` returns the
+    /// positions of the calls to give up, which then time out at once.
+    pub(crate) fn run_all_watching(
         &self,
         calls: &[CommandSpec],
         secrets: &SecretStore,
         patience: Duration,
-        meanwhile: &mut dyn FnMut(&[CommandOutput]),
+        meanwhile: &mut dyn FnMut(&[CommandOutput]) -> Vec<usize>,
     ) -> Vec<Result<CommandOutput>> {
         let replies: Vec<OnceLock<Result<CommandOutput>>> =
             calls.iter().map(|_| OnceLock::new()).collect();
+        let given_up: Vec<AtomicBool> = calls.iter().map(|_| AtomicBool::new(false)).collect();
 
         std::thread::scope(|scope| {
             // Nothing is sent: the channel closes when the last call has ended.
             let (running, all_ended) = mpsc::channel::<()>();
-            for (call, reply) in calls.iter().zip(&replies) {
+            for ((call, reply), is_given_up) in calls.iter().zip(&replies).zip(&given_up) {
                 let running = running.clone();
                 scope.spawn(move || {
-                    reply.get_or_init(|| self.run(call, secrets));
+                    let mut run = || self.run_child(call, secrets, is_given_up);
+                    reply.get_or_init(|| self.answer(call, &mut run));
                     drop(running);
                 });
             }
@@ -266,7 +272,9 @@ impl CommandRunner {
                     Some(Ok(output)) => output.clone(),
                     Some(Err(_)) | None => CommandOutput::timed_out(),
                 });
-                meanwhile(&so_far.collect::<Vec<_>>());
+                for index in meanwhile(&so_far.collect::<Vec<_>>()) {
+                    given_up[index].store(true, Ordering::SeqCst);
+                }
             }
         });
 
@@ -275,7 +283,12 @@ impl CommandRunner {
     }
 
     #[expect(clippy::disallowed_methods, reason = "door: times the child process")]
-    fn run_child(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<CommandOutput> {
+    fn run_child(
+        &self,
+        call: &CommandSpec,
+        secrets: &SecretStore,
+        is_given_up: &AtomicBool,
+    ) -> Result<CommandOutput> {
         let begun = Instant::now();
         let child = self
             .expression(call, secrets)?
@@ -283,15 +296,19 @@ impl CommandRunner {
             .start()
             .map_err(|error| not_started(&call.program, &error.to_string()))?;
 
+        let is_awaited = |time: Duration| time < call.limit && !is_given_up.load(Ordering::SeqCst);
+
         // A command that prints a secret may ask for a passphrase, which the spinner would
         // overwrite.
         if matches!(call.program, Program::Helm | Program::Kubectl) {
             spinner::show_while(call.program.name(), &|time| {
-                time < call.limit && matches!(child.wait_deadline(begun + time), Ok(None))
+                is_awaited(time) && matches!(child.wait_deadline(begun + time), Ok(None))
             });
         }
 
-        let reply = if child.wait_deadline(begun + call.limit)?.is_some() {
+        while is_awaited(begun.elapsed()) && child.wait_timeout(WAIT_SLICE)?.is_none() {}
+
+        let reply = if child.wait_timeout(Duration::ZERO)?.is_some() {
             let output = child.into_output()?;
             if output.status.signal() == Some(SIGINT) {
                 self.interrupted.store(true, Ordering::SeqCst);

@@ -257,6 +257,9 @@ fn members(caller: &Caller<'_>) {
         "4 queues still need this broker",
     );
 
+    caller.assert_fails(Function::ForgetBroker, json!({"broker": node}), "still runs");
+    caller.call(Function::JoinCluster, json!({"peer": node}));
+
     caller.call(Function::AwaitDispensable, json!({"size": 1}));
     caller.call(Function::RequireForgotten, json!({"broker": "rabbit@gone"}));
     caller.call(Function::RegisterProjections, json!({}));

@@ -83,6 +83,11 @@ impl Advised {
         false
     }
 
+    /// Notes a loss that `doctor` has reported.
+    pub(super) fn read_finding(&mut self, message: &str) {
+        self.transcript += &format!("finding: {message}\n");
+    }
+
     pub(super) fn record(&mut self, command: &str, ran: &RunResult) {
         self.transcript +=
             &format!("$ {command}\n{}{}[{}]\n", ran.stderr, ran.stdout, ran.ending());
@@ -97,9 +102,12 @@ impl Advised {
         let mut loss =
             Loss { all_messages: self.transcript.lines().any(is_rebuild), ..Loss::default() };
 
-        for strategy in
-            self.transcript.lines().filter(|line| line.trim_end().ends_with("recommended"))
-        {
+        let announces = |line: &&str| {
+            line.trim_end().ends_with("recommended")
+                || line.contains(" with their messages and ")
+                || line.starts_with("finding: ")
+        };
+        for strategy in self.transcript.lines().filter(announces) {
             let (_, rest) = strategy.split_once("classic queues of ").unwrap_or_default();
             let pods = rest
                 .split([' ', ','])

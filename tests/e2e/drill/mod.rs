@@ -37,6 +37,8 @@ pub(crate) fn tests() -> Vec<Test> {
         pools.push((fault.setup, Arc::clone(&idle)));
 
         let test = fault.setup.if_possible(Test::new(fault.name, move || run(&fault, &idle)));
+        let test =
+            if fault.needs_whole_cluster { test.alone().on_test_cluster("ipv4") } else { test };
         tests.push(if fault.is_core { test } else { test.long() });
     }
     tests

@@ -7,6 +7,7 @@ use super::faults::Fault;
 use super::ledger::{Ledger, Loss};
 use crate::harness::amqp::Broker;
 use crate::harness::findings::{DOCTOR, problems, until_first};
+use crate::harness::nodes::SilentNode;
 use crate::harness::outage::assert_no_trace;
 use crate::harness::setup::Setup;
 use crate::harness::world::{Credentials, NAME, World};
@@ -15,6 +16,8 @@ use crate::harness::world::{Credentials, NAME, World};
 const MOST_FIXES: usize = 3;
 
 pub(super) struct Release {
+    /// Comes first, so that the node runs again when the namespace is deleted.
+    pub(super) silent_node: Option<SilentNode>,
     pub(super) world: World,
     pub(super) ledger: Ledger,
     /// What the person at the keyboard has done in this round.
@@ -31,7 +34,14 @@ impl Release {
         world.install();
 
         let (ledger, credentials) = (Ledger::open(&world), world.credentials().agree());
-        Self { world, ledger, advised: Advised::default(), fixed: Vec::new(), credentials }
+        Self {
+            silent_node: None,
+            world,
+            ledger,
+            advised: Advised::default(),
+            fixed: Vec::new(),
+            credentials,
+        }
     }
 
     pub(super) fn transcript(&self) -> &str {
@@ -48,6 +58,13 @@ impl Release {
             let mut broken = release.compare_verdicts(&report);
             let findings = report["findings"].to_string();
             broken.extend(missing(&findings, fault.evidence, &format!("the report {findings}")));
+
+            let replaced = problems(&report)
+                .into_iter()
+                .filter(|finding| finding["code"] == "VOLUME-REPLACED");
+            for finding in replaced.filter(|_| !fault.lost_volumes.is_empty()) {
+                release.advised.read_finding(finding["message"].as_str().expect("a message"));
+            }
 
             if let Some(repair) = fault.repair {
                 repair(release);
@@ -135,7 +152,9 @@ impl Release {
     fn follow_advice(&mut self) -> Result<(), Value> {
         loop {
             let report = self.settled_report();
-            let problem = problems(&report).first().copied();
+            // No command undoes the loss of a volume, so that finding stays.
+            let problem =
+                problems(&report).into_iter().find(|finding| finding["code"] != "VOLUME-REPLACED");
             if problem.is_none() && report["healthy"] == true {
                 return Ok(());
             }

@@ -10,6 +10,7 @@ pub(crate) mod findings;
 pub(crate) mod kills;
 pub(crate) mod messages;
 pub(crate) mod namespace;
+pub(crate) mod nodes;
 pub(crate) mod operator;
 pub(crate) mod outage;
 pub(crate) mod processes;

@@ -178,8 +178,16 @@ fn rejects_a_force_boot_by_chart_that_cannot_work() {
     ] {
         let world = deadlock();
         speak(&world, chart, "");
-        let args =
-            ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
+        let args = [
+            "force-boot",
+            "prodmq",
+            "--broker",
+            "prodmq-2",
+            "--via",
+            "chart",
+            "--confirm",
+            "prodmq",
+        ];
         let run = world.run(&args).assert_exit(64);
         assert!(run.calls.is_empty(), "{run}");
         assert_eq!(

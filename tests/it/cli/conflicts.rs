@@ -12,8 +12,8 @@ fn rejects_flags_that_would_be_ignored() {
         "connect prodmq --ui -- true",
         "export flux prodmq --helm-repository https://charts.example --git-branch next",
         "export flux prodmq --helm-repository https://charts.example --chart-path charts/mq",
-        "recover prodmq --evidence-only --node prodmq-0",
-        "recover prodmq --abandon --node prodmq-0",
+        "recover prodmq --evidence-only --broker prodmq-0",
+        "recover prodmq --abandon --broker prodmq-0",
     ] {
         let run = world.run(&line.split(' ').collect::<Vec<_>>()).assert_exit(64);
         assert!(run.calls.is_empty() && run.stderr.contains("cannot be used with"), "{run}");

@@ -298,6 +298,16 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Cookie
         | ErrorCode::CredPvc
         | ErrorCode::Split
+        | ErrorCode::Partition
+        | ErrorCode::NodeLost
+        | ErrorCode::Frozen
+        | ErrorCode::Maintenance
+        | ErrorCode::Listener
+        | ErrorCode::NoEndpoints
+        | ErrorCode::MetadataStore
+        | ErrorCode::StreamCoordinator
+        | ErrorCode::VolumeReplaced
+        | ErrorCode::OtherData
         | ErrorCode::EmptyBroker
         | ErrorCode::MetadataLost
         | ErrorCode::Inconsistent

@@ -11,6 +11,7 @@ use mqctl::error::code::ErrorCode;
 use mqctl::kube::target;
 use mqctl::kube::target::Target;
 use mqctl::profile::Profile;
+use mqctl::profile::Release;
 use mqctl::release::state::ClusterState;
 use mqctl::release::verdict::FailedRead;
 use mqctl::system::secret::SecretStore;
@@ -117,12 +118,14 @@ impl Scenario {
         let release = serde_json::from_value(self.release.clone()).ok();
         let state =
             ClusterState { release, ..ClusterState::from_objects(&objects, &names).unwrap() };
-        Snapshot::new(
-            SnapshotInput { state, objects, outputs, now: self.now },
-            &profile,
-            &names,
-            &SecretStore::default(),
-        )
+        let target = Target {
+            context: profile.context.clone(),
+            namespace: profile.namespace.to_string(),
+            container: names.container.clone(),
+            ..Target::default()
+        };
+        let input = SnapshotInput { state, objects, outputs, now: self.now };
+        Snapshot::new(input, &Release { profile, target, names }, &SecretStore::default())
     }
 
     /// Returns a fake cluster in this state, with the profile `rmq`.

@@ -12,7 +12,7 @@ use crate::recover::resume::resume;
 use crate::recover::{stateful_set, story};
 
 pub const FORCE: [&str; 8] =
-    ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
+    ["force-boot", "prodmq", "--broker", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
 
 /// All brokers have stopped, `prodmq-0` first. The next revision of the chart starts all pods.
 pub fn stopped(chart: &str) -> World {
@@ -70,7 +70,7 @@ fn resets_the_force_boot_value_of_the_chart() {
         values: {podManagementPolicy: Parallel}
     copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    (the strategies if prodmq-1 and prodmq-2 tie, with --node prodmq-2)
+    (the strategies if prodmq-1 and prodmq-2 tie, with --broker prodmq-2)
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: force-boot: 8 to change, 1 to destroy

@@ -11,10 +11,18 @@ use crate::recover::resume::nothing_is_left;
 use crate::recover::{story, trap};
 
 const TOGETHER: [&str; 5] = ["recover", "prodmq", "--strategy", "together", "--yes"];
-const RECOVER: [&str; 8] =
-    ["recover", "prodmq", "--strategy", "force-boot", "--confirm", "prodmq", "--node", "prodmq-2"];
+const RECOVER: [&str; 8] = [
+    "recover",
+    "prodmq",
+    "--strategy",
+    "force-boot",
+    "--confirm",
+    "prodmq",
+    "--broker",
+    "prodmq-2",
+];
 const FORCE: [&str; 8] =
-    ["force-boot", "prodmq", "--node", "prodmq-2", "--via", "statefulset", "--confirm", "prodmq"];
+    ["force-boot", "prodmq", "--broker", "prodmq-2", "--via", "statefulset", "--confirm", "prodmq"];
 
 /// All brokers have run since and were killed at once, so this is a new outage without an order.
 fn all_stop_again(world: &World) {
@@ -105,7 +113,7 @@ fn completes_a_force_boot_if_the_broker_is_starting() {
 #[test]
 fn checks_the_evidence_before_forcing_another_broker() {
     let world = forced_and_booting();
-    let run = world.run(&[&RECOVER[..6], &["--node", "prodmq-1"]].concat()).assert_exit(78);
+    let run = world.run(&[&RECOVER[..6], &["--broker", "prodmq-1"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("error: force-boot is refused: "), "{run}");
 }
 

@@ -394,7 +394,7 @@ fn reports_a_node_without_room_for_a_helper_pod() {
     );
 }
 
-const FORCED: [&str; 6] = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
+const FORCED: [&str; 6] = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
 
 /// All pods wait on one node.
 fn on_one_machine() -> World {

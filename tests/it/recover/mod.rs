@@ -113,7 +113,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
       1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
       -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
       -   forget              refused: no volume is lost
-      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --node
+      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --broker
       -   khepri-standalone   refused: the metadata is in Mnesia
       -   repair              refused: no broker runs without its metadata
 

@@ -36,7 +36,7 @@ fn suggests_a_purge_if_no_strategy_is_possible() {
             .collect::<Vec<_>>()
             .join("\n")
     };
-    let forced = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
+    let forced = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
     assert_snapshot!([told(&AUTO), told(&forced)].join("\n"), @"
     error: no recovery strategy is possible: no volume contains data: there is nothing to recover; nothing was changed
     hint: mqctl recover prodmq --evidence-only   # show the evidence

@@ -55,7 +55,7 @@ fn switched_on() -> World {
 fn runs() -> Vec<Transcript> {
     let forget = [&FORGET[..], &["prodmq"]].concat();
     let force =
-        |via| ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq", "--via", via];
+        |via| ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq", "--via", via];
     let mut runs: Vec<Transcript> =
         [trap(), by_ordinals(), deadlock(), locked("stable", ""), refused_step()]
             .map(|w| w.run(&AUTO))

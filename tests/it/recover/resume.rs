@@ -123,7 +123,7 @@ fn other_commands_refer_to_recover_without_a_statefulset() {
     assert_eq!(world.run(&["plan", "prodmq"]).assert_exit(78).stderr, install.stderr);
 }
 
-const FORCE: [&str; 6] = ["force-boot", "prodmq", "--node", "prodmq-2", "--confirm", "prodmq"];
+const FORCE: [&str; 6] = ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq"];
 
 fn forced(via: &str) -> (World, Transcript) {
     let world = trap();
@@ -198,7 +198,7 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
     prodmq is back.   mqctl status prodmq
     copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    (the strategies if prodmq-1 and prodmq-2 tie, with --node prodmq-2)
+    (the strategies if prodmq-1 and prodmq-2 tie, with --broker prodmq-2)
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
@@ -240,7 +240,7 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     prodmq is back.   mqctl status prodmq
     copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    (the strategies if prodmq-1 and prodmq-2 tie, with --node prodmq-2)
+    (the strategies if prodmq-1 and prodmq-2 tie, with --broker prodmq-2)
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: force-boot: 7 to change, 1 to destroy
@@ -296,17 +296,17 @@ fn rejects_a_force_boot_that_cannot_help() {
     let mut refusals = vec![refusal(&trap(), &[])];
     let world = trap();
     PODS.iter().for_each(|pod| khepri(&world, pod));
-    refusals.push(refusal(&world, &["--node", "prodmq-2"]));
+    refusals.push(refusal(&world, &["--broker", "prodmq-2"]));
     let world = trap();
     blank(&world, "prodmq-1");
-    refusals.push(refusal(&world, &["--node", "prodmq-1"]));
-    refusals.push(refusal(&world, &["--node", "prodmq-2"]));
-    refusals.push(refusal(&deadlock_with_all_pods(), &["--node", "prodmq-0"]));
+    refusals.push(refusal(&world, &["--broker", "prodmq-1"]));
+    refusals.push(refusal(&world, &["--broker", "prodmq-2"]));
+    refusals.push(refusal(&deadlock_with_all_pods(), &["--broker", "prodmq-0"]));
     let world = World::installed();
     serves(&world);
     refusals.push(refusal(&world, &[]));
     assert_snapshot!(refusals.join("\n"), @"
-    error: force-boot is refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --node; nothing was changed
+    error: force-boot is refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --broker; nothing was changed
     hint: mqctl recover prodmq --strategy newest-first   # start prodmq-1 and prodmq-2 first, then the others: loses nothing that prodmq-1 knew
     error: force-boot is refused: on Khepri a force boot has no effect: use `together`; nothing was changed
     hint: mqctl recover prodmq --strategy together   # start all together: loses nothing
@@ -324,7 +324,7 @@ fn rejects_a_force_boot_that_cannot_help() {
 #[test]
 fn force_boot_uses_a_safer_strategy_if_possible() {
     let world = deadlock_with_all_pods();
-    let run = world.run(&["force-boot", "prodmq", "--node", "prodmq-0", "--yes"]).assert_exit(0);
+    let run = world.run(&["force-boot", "prodmq", "--broker", "prodmq-0", "--yes"]).assert_exit(0);
     assert!(run.stderr.contains("\ninstead: start all together (loses nothing)\n"), "{run}");
     assert!(!run.calls.iter().any(|call| call.fits("*cluster:force_load")), "no force boot: {run}");
     nothing_is_left(&world);
@@ -351,7 +351,7 @@ fn built_in_chart_does_not_support_force_boot_by_chart() {
     let run = trap().run(&[&FORCE[..], &["--via", "chart"]].concat()).assert_exit(64);
     assert!(run.calls.is_empty(), "{run}");
     assert_snapshot!(run.output(), @"
-    $ mqctl force-boot prodmq --node prodmq-2 --confirm prodmq --via chart   [exit 64]
+    $ mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq --via chart   [exit 64]
     error: the built-in chart has no value for a force boot; nothing was changed
     hint: mqctl force-boot prodmq --via live
     ");
@@ -359,7 +359,8 @@ fn built_in_chart_does_not_support_force_boot_by_chart() {
 
 #[test]
 fn force_boot_requires_the_release_name() {
-    let run = trap().run(&["force-boot", "prodmq", "--node", "prodmq-2", "--yes"]).assert_exit(64);
+    let run =
+        trap().run(&["force-boot", "prodmq", "--broker", "prodmq-2", "--yes"]).assert_exit(64);
     assert_eq!(
         run.changing_verbs(),
         ["apply"],

@@ -99,7 +99,7 @@ fn recommends_a_strategy_for_a_tie() {
        together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
     -> newest-first      start rmq-1 and rmq-2 first, then the others: loses nothing that rmq-1 knew
        forget            refused: no volume is lost
-       force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --node
+       force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --broker
        khepri-standalone refused: the metadata is in Mnesia
        repair            refused: no broker runs without its metadata
     ");
@@ -192,7 +192,7 @@ fn handles_an_unread_broker_that_may_be_the_newest() {
     together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
     newest-first      refused: rmq-2 may be the newest and could not be read
     forget            refused: no volume is lost
-    force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --node
+    force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --broker
     khepri-standalone refused: the metadata is in Mnesia
     repair            refused: no broker runs without its metadata
     ");

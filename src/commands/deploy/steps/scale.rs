@@ -8,7 +8,6 @@ use super::{distribution, upgrade};
 use crate::commands::deploy::preconditions::{deletes_volumes, refusal, unread_queues};
 use crate::commands::deploy::release_change::ReleaseChange;
 use crate::commands::lifecycle::delete;
-use crate::commands::recover::queues::faults::{self, QueueFault};
 use crate::engine::{Plan, Step, health, operator};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -19,6 +18,7 @@ use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
 use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::release::drift::DriftKind;
+use crate::release::health::queue_faults::{self, QueueFault};
 use crate::release::state::{BrokerPod, ClusterState};
 use crate::system::units::{count, named};
 use crate::text::{Style, Text, mqctl, text};
@@ -164,10 +164,9 @@ fn may_lack_members(change: &ReleaseChange<'_>) -> bool {
         return true;
     }
 
-    change
-        .statuses()
-        .filter_map(|status| status.queue_report.as_ref()?.impaired.as_ref())
-        .any(|cluster| faults::find(cluster, &names.pods).iter().any(QueueFault::is_too_small))
+    change.statuses().filter_map(|status| status.queue_report.as_ref()?.impaired.as_ref()).any(
+        |cluster| queue_faults::find(cluster, &names.pods).iter().any(QueueFault::is_too_small),
+    )
 }
 
 /// `misplaced` is the number of queues that need other members, if it is known.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::commands::doctor::finding::{Finding, pods_do};
-use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, USUAL_START, names};
+use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::commands::recover::evidence::EMPTY_SCHEMA_TABLES;
 use crate::commands::recover::evidence::metadata_repair::MetadataRepair;
 use crate::error::code::ErrorCode;
-use crate::rabbitmq::{BootPhase, pod_of};
+use crate::rabbitmq::BootPhase;
 use crate::release::state::PodState;
 use crate::text::mqctl;
 
@@ -59,8 +59,6 @@ pub(super) fn split(snapshot: &Snapshot) -> Vec<Finding> {
         let title = format!("one Service leads to {} separate clusters", clusters.len());
         let members = clusters.iter().map(|members| format!("cluster: {}", members.join(", ")));
         findings.push(split_finding(snapshot, title, names(&booted)).evidence_lines(members));
-    } else {
-        findings.extend(disconnected(snapshot, booted));
     }
     findings
 }
@@ -108,30 +106,6 @@ fn is_joining(broker: &BrokerSnapshot) -> bool {
         broker.evidence.phase,
         Some(BootPhase::Discovery | BootPhase::Joining(_) | BootPhase::RecoveringQueues)
     )
-}
-
-/// Returns a finding if two members of a cluster are not connected, although both have run longer
-/// than a start takes. If only one of them does not see the other, a broker started or stopped
-/// while mqctl asked them, because an Erlang connection always works in both directions.
-fn disconnected(snapshot: &Snapshot, mut brokers: Vec<&BrokerSnapshot>) -> Option<Finding> {
-    brokers.retain(|broker| broker.runs_for(snapshot) > USUAL_START);
-
-    for (index, first) in brokers.iter().enumerate() {
-        for second in &brokers[index + 1..] {
-            if !sees(first, second) && !sees(second, first) {
-                let pods = vec![first.name(), second.name()];
-                let title = format!("{} run, but are not connected", pods.join(" and "));
-                return Some(split_finding(snapshot, title, pods));
-            }
-        }
-    }
-    None
-}
-
-/// A broker that has not reported its connections counts as connected.
-fn sees(broker: &BrokerSnapshot, peer: &BrokerSnapshot) -> bool {
-    let connected = broker.probe.answer.as_ref().and_then(|answer| answer.up.as_ref());
-    connected.is_none_or(|members| members.iter().any(|member| pod_of(member) == peer.name()))
 }
 
 fn split_finding(snapshot: &Snapshot, title: String, pods: Vec<&str>) -> Finding {

@@ -3,6 +3,7 @@
 use crate::commands::doctor::finding::Finding;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
+use crate::release::state::PodState;
 
 /// Seconds after the end of its grace period from which a pod counts as stuck. The kubelet and the
 /// API server need some time to delete a pod.
@@ -15,7 +16,7 @@ pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<
     let metadata = &broker.pod.object.metadata;
     // The time includes the grace period.
     let overdue = snapshot.age(metadata.deletion_timestamp.as_ref()?)?;
-    if overdue <= LATE {
+    if overdue <= LATE || broker.pod.state == PodState::NodeLost {
         return None;
     }
 

@@ -26,6 +26,7 @@ mod rejected;
 mod release;
 mod replaced;
 mod scheduling;
+mod serving;
 
 /// A rule, by what it examines.
 pub enum Rule {
@@ -57,9 +58,9 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Release, Release(release::pod_management_policy)),
     (Layer::Admission, Release(scheduling::admission)),
     (Layer::Scheduling, Broker(scheduling::volume_pending)),
+    (Layer::Scheduling, Broker(scheduling::volume_on_lost_node)),
     (Layer::Scheduling, Release(scheduling::unschedulable)),
     (Layer::Scheduling, Release(scheduling::ephemeral)),
-    (Layer::Scheduling, Broker(replaced::volume)),
     (Layer::Image, Several(image::pull_failed)),
     (Layer::Image, Release(image::withdrawn)),
     (Layer::Start, Release(certificate::unusable)),
@@ -92,8 +93,10 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Broker, Several(broker::alarms)),
     (Layer::Broker, Several(broker::memory)),
     (Layer::Broker, Several(queues::queues)),
+    (Layer::Broker, Broker(replaced::volume)),
     (Layer::Broker, Forecast(&[ErrorCode::Mem])),
     (Layer::Access, Release(access::password)),
+    (Layer::Access, Broker(serving::failing_readiness)),
     (Layer::Access, Several(deprecated::denied_to_clients)),
     (Layer::Access, Several(certificate::refused_by_clients)),
     (Layer::Access, Forecast(&[ErrorCode::DistOpen])),
@@ -105,7 +108,7 @@ pub const RULES: &[(Layer, Rule)] = &[
 
 /// Returns the findings of all rules, then those for brokers whose problem no rule explains.
 pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
-    let mut findings = Vec::new();
+    let mut findings = serving::problems(snapshot);
     for (layer, rule) in RULES {
         findings.extend(rule.apply(snapshot).into_iter().map(|finding| (*layer, finding)));
     }

@@ -1,14 +1,13 @@
 //! Rules for queues and virtual hosts that do not run, and for queues that lack members.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{Snapshot, USUAL_START};
-use crate::commands::recover::queues::faults::{self, Cause, QueueFault, queues_have};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
+use crate::release::health::queue_faults::{self, Cause, QueueFault, queues_have};
 use crate::text::mqctl;
 
 /// Symptom: clients fail with `timed out consuming from quorum queue`, `process is stopped by
@@ -20,15 +19,10 @@ use crate::text::mqctl;
 /// Source: RabbitMQ documentation, Quorum Queues, "Leader Election"; Classic Queues; seen with
 /// 3.10.8, 4.0.5 and 4.3.6.
 pub(super) fn queues(snapshot: &Snapshot) -> Vec<Finding> {
-    // The brokers answer at slightly different moments. The mildest answer lacks queues that a
-    // client is just declaring.
     let answers = snapshot.running().filter_map(|broker| broker.probe.queues.as_ref());
-    let mildest = answers.max_by_key(|answer| {
-        (answer.brokers.len(), answer.running.len(), Reverse(answer.queues.len()))
-    });
-    let Some(cluster) = mildest else { return Vec::new() };
+    let Some(cluster) = ClusterQueues::mildest(answers) else { return Vec::new() };
 
-    let faults = faults::find(cluster, &snapshot.cluster.expected_pods(&snapshot.names));
+    let faults = queue_faults::find(cluster, &snapshot.cluster.expected_pods(&snapshot.names));
     let (running, down): (Vec<&QueueFault<'_>>, Vec<_>) =
         faults.iter().partition(|fault| fault.runs());
     let (classic, replicated): (Vec<_>, Vec<_>) =
@@ -65,7 +59,7 @@ fn stopped_vhosts(snapshot: &Snapshot, cluster: &ClusterQueues) -> Option<Findin
 
     let finding = error_unless_changing(snapshot, ErrorCode::StoppedQ, title)
         .subjects(vhosts)
-        .evidence_lines(faults::describe_vhosts(cluster))
+        .evidence_lines(queue_faults::describe_vhosts(cluster))
         .fix(mqctl!["recover", snapshot.profile.name]);
     Some(finding)
 }
@@ -112,9 +106,11 @@ fn missing_members(snapshot: &Snapshot, mut faults: Vec<&QueueFault<'_>>) -> Opt
                 .running()
                 .any(|broker| broker.name() == pod && broker.runs_for(snapshot) < USUAL_START)
     };
-    let title = faults::describe_missing_copies(&faults);
+    let title = queue_faults::describe_missing_copies(&faults);
     let finding = if faults.iter().any(|fault| fault.lacks_copies(has_just_started)) {
-        Finding::warning(ErrorCode::QqMembers, title)
+        let are_all_too_small =
+            !faults.iter().any(|fault| fault.lacks_member() && !fault.has(Cause::BrokerDown));
+        Finding::error(ErrorCode::QqMembers, title).warning_if(are_all_too_small)
     } else {
         Finding::information(ErrorCode::QqMembers, title)
     };
@@ -145,6 +141,6 @@ fn with_faults(snapshot: &Snapshot, finding: Finding, faults: &[&QueueFault<'_>]
 
     finding
         .subjects(faults.iter().map(|fault| fault.queue.name.as_str()))
-        .evidence_lines(faults::describe(faults.iter().copied()))
+        .evidence_lines(queue_faults::describe(faults.iter().copied()))
         .fix(fix)
 }

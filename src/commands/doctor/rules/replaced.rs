@@ -25,24 +25,24 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
     let created = volume_creation(broker)?;
     let oldest = snapshot.brokers.iter().filter_map(volume_creation).min()?;
     let age = snapshot.now.0 - created.0;
-    if age >= REPORTED_FOR || created.0 - oldest.0 <= MAX_CREATION_GAP {
+    if age >= REPORTED_FOR || created.0 - oldest.0 <= CLOCK_SKEW {
         return None;
     }
 
     let pod = broker.name();
     let finding = if let Some(proof) = proof_of_replacement(snapshot, broker, created) {
         let title = format!(
-            "the volume of {pod} was replaced: the messages in its classic queues are lost"
+            "the volume was replaced: the messages in the classic queues of {pod} are lost"
         );
-        Finding::warning(ErrorCode::StoppedQ, title).evidence(proof).fix(ADVICE)
-    } else if was_added(snapshot, created) {
+        Finding::warning(ErrorCode::VolumeReplaced, title).evidence(proof).fix(ADVICE)
+    } else if created.0 - oldest.0 <= MAX_CREATION_GAP || was_added(snapshot, created) {
         return None;
     } else {
         let title = format!(
             "{pod} has a newer volume than the others: either the broker is new in the cluster, or \
              its volume was replaced and the messages in its classic queues are lost"
         );
-        Finding::information(ErrorCode::StoppedQ, title)
+        Finding::information(ErrorCode::VolumeReplaced, title)
             .fix(format!("if the volume was replaced, {ADVICE}"))
     };
 
@@ -62,7 +62,7 @@ fn proof_of_replacement(
 ) -> Option<String> {
     let later_but_older = snapshot.brokers.iter().find(|other| {
         other.pod.ordinal() > broker.pod.ordinal()
-            && volume_creation(other).is_some_and(|time| created.0 - time.0 > MAX_CREATION_GAP)
+            && volume_creation(other).is_some_and(|time| created.0 - time.0 > CLOCK_SKEW)
     });
     if let Some(other) = later_but_older {
         let pod = other.name();

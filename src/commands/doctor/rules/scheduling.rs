@@ -6,8 +6,10 @@ use crate::chart::refusal;
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::remedy;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::commands::recover::strategy::{self, Strategy};
 use crate::error::code::ErrorCode;
 use crate::release::state::PodState;
+use crate::text::{mqctl, text};
 
 /// Seconds after which a pod should be scheduled. This takes only a few seconds, even if a volume
 /// must be created first.
@@ -76,6 +78,38 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
     Some(finding)
 }
 
+/// Symptom: a pod stays `Pending` with a message about the node affinity of its volume.
+/// Cause: the volume is local to a node that is deleted, or does not answer.
+/// Source: Kubernetes documentation, Volumes, "local".
+pub(super) fn volume_on_lost_node(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    if !broker.pod.has_lost_its_node() {
+        return None;
+    }
+
+    let pod = broker.name();
+    let claim = broker.claim.as_ref();
+    let node = claim
+        .and_then(|claim| claim.metadata.annotation("volume.kubernetes.io/selected-node"))
+        .map_or_else(|| "a node".to_owned(), |node| format!("node {node}"));
+    let finding = Finding::error(
+        ErrorCode::NodeLost,
+        format!("the volume of {pod} is on {node}, which is lost"),
+    )
+    .evidence_lines(scheduler_message(broker));
+
+    let name = &snapshot.profile.name;
+    Some(if strategy::evaluate(Strategy::Replace, &snapshot.evidence, Some(pod)).details.is_ok() {
+        let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", pod];
+        finding
+            .fix(with_remark(replace, "if the node does not come back"))
+            .risk(format!("classic queues of {pod} are lost with their messages"))
+    } else {
+        finding
+            .fix(text!["bring the node back, then: ", mqctl!["doctor", name, "--wait"]])
+            .risk("too few brokers run to replace this one; do not delete its claim")
+    })
+}
+
 /// Symptom: pods stay `Pending`.
 /// Cause: no node fits because of its memory, CPU, taints or cordon, or because it cannot attach
 /// the volume.
@@ -85,6 +119,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
         scheduler_message(broker).is_some()
             && should_be_scheduled(snapshot, broker)
             && !has_no_volume(snapshot, broker)
+            && !broker.pod.has_lost_its_node()
     });
     let message = scheduler_message(brokers.first()?)?;
     let pods = names(&brokers);

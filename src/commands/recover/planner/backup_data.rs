@@ -16,7 +16,7 @@ use crate::system::process::StdinPart;
 use crate::text::{Text, shell, text};
 
 /// The time limit for a copy. Copying a large volume takes minutes.
-const COPY_SECONDS: u32 = 3600;
+pub(super) const COPY_SECONDS: u32 = 3600;
 /// Additional time to schedule a helper pod and to pull its image.
 const START_SECONDS: u32 = 60;
 

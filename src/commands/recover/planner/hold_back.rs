@@ -71,14 +71,18 @@ impl Recovery<'_> {
 
     /// Returns the step that holds lost members back until the cluster has forgotten them. The
     /// other brokers keep serving clients.
-    pub(super) fn hold_back_lost_pods(&self) -> Result<Step, Failure> {
+    pub(super) fn hold_back_lost_pods(&self) -> Step {
         let lost = self.still_lost();
         let names = lost.join(", ");
         if !self.has_gate() {
-            let message = format!(
-                "{names} cannot be held back while other brokers run: this chart has no start gate"
-            );
-            return Err(Failure::before_changes(ErrorKind::Mismatch, message));
+            let set = &self.names.stateful_set;
+            let step = Step::changes(
+                format!("hold back {names}"),
+                "the StatefulSet is absent until it is forgotten",
+            )
+            .run(recovery::delete_statefulset_keep_pods(self.target, set))
+            .done(format!("{names} held back"));
+            return self.delete_pods(self.delete_separate_volumes(step), &lost);
         }
 
         let step = Step::changes(format!("hold back {names}"), "until it is forgotten")
@@ -88,7 +92,7 @@ impl Recovery<'_> {
 
         let past_the_gate =
             self.pods_where(|pod| lost.contains(&pod.name) && pod.state != PodState::HeldBack);
-        Ok(self.delete_pods(step, &past_the_gate))
+        self.delete_pods(step, &past_the_gate)
     }
 
     /// Returns the pods that are held back, in the order of their ordinals.

@@ -18,6 +18,7 @@ impl Recovery<'_> {
             Strategy::ForceBoot => steps.push(self.remove_force_load(self.first_pod())),
             Strategy::Together
             | Strategy::NewestFirst
+            | Strategy::Replace
             | Strategy::KhepriStandalone
             | Strategy::Repair => {}
         }

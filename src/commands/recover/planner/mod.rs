@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::evidence::BrokerEvidence;
 use super::evidence::Evidence;
 use super::queues::check::{CountMessages, WaitForQueueLeaders};
+use super::queues::repair::RestoreMembers;
 use super::strategy::{Strategy, StrategyDetails};
 use crate::chart::ResourceNames;
 use crate::commands::credentials::rotate;
@@ -28,12 +30,14 @@ use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::system::units::{count, format_duration};
 use crate::text::{Text, mqctl, text};
 use start_first::ForceBootMethod;
+use std::collections::BTreeMap;
 
 pub mod abandon;
 mod backup_data;
 mod hold_back;
 mod join_others;
 mod repair_metadata;
+pub mod replace;
 pub(crate) mod save_evidence;
 mod secrets;
 pub mod start_first;
@@ -121,6 +125,10 @@ impl<'a> Recovery<'a> {
         }
 
         // Check the result and clean up.
+        if !self.details.lost.is_empty() || self.evidence.nodes.iter().any(BrokerEvidence::is_blank)
+        {
+            steps.push(RestoreMembers::step(self.input.release, self.state, BTreeMap::new()));
+        }
         steps.push(self.verify_brokers());
         steps.push(self.verify_queues());
         steps.extend(self.delete_outgoing_secrets());
@@ -143,7 +151,7 @@ impl<'a> Recovery<'a> {
         if self.details.first.iter().any(|pod| self.serves_clients(pod)) {
             if !self.still_lost().is_empty() {
                 steps.push(self.save_progress());
-                steps.push(self.hold_back_lost_pods()?);
+                steps.push(self.hold_back_lost_pods());
             }
             steps.extend(self.remove_upgrade_locks()?);
         } else {
@@ -350,7 +358,9 @@ fn desired_statefulset(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
     };
 
     let mut set = repair_metadata::with_previous_image(input, set)?;
-    set["spec"]["podManagementPolicy"] = json!("Parallel");
+    if input.strategy != Strategy::Replace {
+        set["spec"]["podManagementPolicy"] = json!("Parallel");
+    }
     set["spec"]["replicas"] = json!(input.release.names.pods.len());
     if let Some(Value::Object(annotations)) = set.pointer_mut("/metadata/annotations") {
         annotations.remove(annotations::RECOVERY_ANNOTATION);

@@ -46,7 +46,7 @@ impl Recovery<'_> {
                 ForceBootMethod::StatefulSet => self.force_by_statefulset()?,
                 ForceBootMethod::Chart => self.force_by_chart_value(),
             },
-            Strategy::NewestFirst | Strategy::Forget | Strategy::Repair => {
+            Strategy::NewestFirst | Strategy::Forget | Strategy::Replace | Strategy::Repair => {
                 self.release_waiting_broker(Impact::Modifying)
             }
         };

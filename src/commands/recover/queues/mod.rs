@@ -6,8 +6,11 @@ use anyhow::Result;
 use super::outage::Outage;
 use super::print_verdict;
 use crate::context::Context;
+use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::rabbitmq::queues;
+use crate::release::credentials;
+use crate::release::health::queue_faults;
 use crate::release::verdict::FailedRead;
 use crate::system::secret::SecretStore;
 use crate::text::mqctl;
@@ -15,10 +18,14 @@ use crate::ui::output;
 use crate::ui::page::Page;
 use planner::repair_queues;
 
+mod brokers;
 pub(crate) mod check;
-pub mod faults;
 pub mod planner;
-mod repair;
+pub(crate) mod repair;
+
+/// The page lists these problems queue by queue.
+const QUEUE_CODES: [ErrorCode; 3] =
+    [ErrorCode::QqLeaderless, ErrorCode::QqMembers, ErrorCode::StoppedQ];
 
 pub(crate) fn run(context: &Context, mut outage: Outage) -> Result<ExitCode> {
     let Outage { release, state, .. } = &outage;
@@ -38,17 +45,22 @@ pub(crate) fn run(context: &Context, mut outage: Outage) -> Result<ExitCode> {
     };
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let Some(plan) = repair_queues(release, state, &cluster, timeout)? else {
+    let Some(plan) = repair_queues(release, state, &cluster, &outage.health.answers, timeout)?
+    else {
         return Ok(print_verdict(context, &outage));
     };
 
-    let faults = faults::find(&cluster, &state.expected_pods(&release.names));
-    let mut page = Page::from("all brokers run, but queues need a repair");
-    for line in faults::describe_vhosts(&cluster).chain(faults::describe(&faults)) {
+    let faults = queue_faults::find(&cluster, &state.expected_pods(&release.names));
+    let mut page = Page::from("all brokers run, but need a repair");
+    let of_brokers = outage.health.problems.iter().filter(|problem| {
+        problem.code != ErrorCode::NotReady && !QUEUE_CODES.contains(&problem.code)
+    });
+    page.lines(of_brokers.map(|problem| format!("  {}", problem.title)));
+    for line in queue_faults::describe_vhosts(&cluster).chain(queue_faults::describe(&faults)) {
         page.line(format!("  {line}"));
     }
     page.blank();
     output::print_status(page);
 
-    context.run_plan(&plan, &mut SecretStore::default())
+    context.run_plan(&plan, &mut credentials::to_compare(context, release)?.secrets)
 }

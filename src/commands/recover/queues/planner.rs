@@ -5,16 +5,22 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::brokers;
 use super::check::WaitForQueueLeaders;
-use super::faults::{self, Cause, QueueFault};
 use super::repair::{RepairQueues, VerifyQueues};
+use crate::engine::ExpectedHealth;
+use crate::engine::health::VerifyHealth;
 use crate::engine::{Condition, Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
 use crate::profile::Release;
+use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queue_repair::Repair;
 use crate::rabbitmq::queues::{ClusterQueues, QueueState, QueueType};
+use crate::release::health::queue_faults::{self, Cause, QueueFault};
 use crate::release::state::ClusterState;
 use crate::system::units::named;
 use crate::text::{mqctl, text};
@@ -33,11 +39,25 @@ type Repairs<'a> = BTreeMap<(Repair, &'a str), Subjects>;
 
 /// Queues or virtual hosts.
 #[derive(Default)]
-struct Subjects {
+pub(super) struct Subjects {
     /// Their names for people, in backticks.
     names: Vec<String>,
     /// Their names for the broker.
     keys: Vec<Value>,
+}
+
+impl Subjects {
+    pub(super) fn command(
+        &self,
+        repair: Repair,
+        broker: &str,
+        target: &Target,
+        limit: Duration,
+    ) -> Op {
+        // A lost broker has no pod that could run the command.
+        let pod = if repair == Repair::Delete { target.first_pod() } else { pod_of(broker) };
+        repair.command(target, &pod, broker, &self.keys, limit)
+    }
 }
 
 /// Plans the repairs. Returns `None` if every queue runs with all its members.
@@ -48,10 +68,11 @@ pub fn repair_queues(
     release: &Release,
     state: &ClusterState,
     cluster: &ClusterQueues,
+    answers: &[BrokerStatus],
     timeout: Duration,
 ) -> Result<Option<Plan>, Failure> {
     let check = QueueCheck::new(release, state);
-    let repairs = check.repairs(cluster);
+    let repairs = check.repairs(cluster, answers);
     if repairs.is_empty() {
         let headline = "mqctl cannot repair these queues without a loss";
         return match check.failure(cluster, ErrorKind::Mismatch, headline) {
@@ -60,20 +81,19 @@ pub fn repair_queues(
         };
     }
 
-    let faults = faults::find(cluster, &check.pods);
-    let beyond_repair = faults::describe(faults.iter().filter(|fault| !fault.can_run()));
+    let faults = queue_faults::find(cluster, &check.pods);
+    let beyond_repair = queue_faults::describe(faults.iter().filter(|fault| !fault.can_run()));
     let warnings = beyond_repair.iter().map(|line| text!["this plan cannot repair ", line]);
 
     let first_pod = &release.names.pods[0];
     let mut steps = Vec::new();
     for ((repair, broker), subjects) in repairs {
         let pod = pod_of(broker);
-        // A lost broker has no pod that could run the command.
-        let through = if repair == Repair::Delete { first_pod } else { &pod };
-        let op = repair.command(&release.target, through, broker, &subjects.keys, timeout);
-
-        let mut step =
-            describe_repair(repair, &pod).notes([named(&subjects.names)]).action(RepairQueues(op));
+        let op = subjects.command(repair, broker, &release.target, timeout);
+        let mut step = describe_repair(repair, &pod).action(RepairQueues(op));
+        if !subjects.names.is_empty() {
+            step = step.notes([named(&subjects.names)]);
+        }
         if repair == Repair::RestartBroker {
             step = step.wait(Condition::Ready(vec![pod]));
         }
@@ -82,6 +102,7 @@ pub fn repair_queues(
     steps.push(
         Step::reads("every queue runs", "asks all brokers for leaders and members")
             .action(VerifyQueues(check))
+            .action(VerifyHealth(ExpectedHealth::of(release)))
             .action(WaitForQueueLeaders { pod: first_pod.clone() })
             .done("all queues checked"),
     );
@@ -103,11 +124,18 @@ impl QueueCheck {
 
     /// Returns whether a repair can still change something.
     pub fn has_repairs(&self, cluster: &ClusterQueues) -> bool {
-        !self.repairs(cluster).is_empty()
+        !self.repairs(cluster, &[]).is_empty()
     }
 
-    fn repairs<'a>(&self, cluster: &'a ClusterQueues) -> Repairs<'a> {
+    pub(super) fn repairs<'a>(
+        &self,
+        cluster: &'a ClusterQueues,
+        answers: &'a [BrokerStatus],
+    ) -> Repairs<'a> {
         let mut repairs = Repairs::new();
+        for repair in brokers::repairs(answers) {
+            repairs.insert(repair, Subjects::default());
+        }
 
         for stopped in &cluster.stopped_vhosts {
             let subjects =
@@ -116,7 +144,8 @@ impl QueueCheck {
             subjects.keys.push(json!(stopped.vhost));
         }
 
-        for fault in faults::find(cluster, &self.pods).iter().filter(|fault| fault.can_run()) {
+        for fault in queue_faults::find(cluster, &self.pods).iter().filter(|fault| fault.can_run())
+        {
             for repair in repairs_of(fault) {
                 let subjects = repairs.entry(repair).or_default();
                 subjects.names.push(format!("`{}`", fault.queue));
@@ -134,9 +163,9 @@ impl QueueCheck {
         kind: ErrorKind,
         headline: &str,
     ) -> Option<Failure> {
-        let faults = faults::find(cluster, &self.pods);
+        let faults = queue_faults::find(cluster, &self.pods);
         let lines: Vec<String> =
-            faults::describe_vhosts(cluster).chain(faults::describe(&faults)).collect();
+            queue_faults::describe_vhosts(cluster).chain(queue_faults::describe(&faults)).collect();
         if lines.is_empty() {
             return None;
         }
@@ -196,6 +225,14 @@ fn repairs_of<'a>(fault: &QueueFault<'a>) -> Vec<(Repair, &'a str)> {
 /// The step of a repair, still without its action.
 fn describe_repair(repair: Repair, pod: &str) -> Step {
     let (title, detail) = match repair {
+        Repair::EndMaintenance => ("end the maintenance of", "opens its listeners"),
+        Repair::OpenListeners => {
+            ("open the listeners of", "restarts the broker if one was stopped")
+        }
+        Repair::StartKhepri => ("start Khepri on", "restarts the broker; disconnects its clients"),
+        Repair::StartCoordinator => {
+            ("start the stream coordinator on", "from its data, or as a new member")
+        }
         Repair::StartVhosts => ("start virtual hosts on", "with their classic queues"),
         Repair::Start => ("start queues on", "from their data on its volume"),
         Repair::RestartBroker => {

@@ -8,11 +8,16 @@ use anyhow::Result;
 use super::planner::QueueCheck;
 use crate::chart::ResourceNames;
 use crate::engine::execution::{CONTINUE, Execution};
+use crate::engine::{ExpectedHealth, Plan, Step};
 use crate::engine::{Task, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::profile::Release;
+use crate::rabbitmq::queue_repair::Repair;
 use crate::rabbitmq::{queue_repair, queues};
+use crate::release::health::fetch::HealthQuery;
+use crate::release::state::ClusterState;
 use crate::system::units::named;
 
 /// The time limit for elections, and for the stream coordinator, which tries to start a member
@@ -71,6 +76,58 @@ impl Task for VerifyQueues {
             Some(failure) => Err(failure.into()),
             None => Ok(()),
         }
+    }
+}
+
+/// Gives brokers that have joined without data their members of the stream coordinator, the quorum
+/// queues and the streams. Which repairs that takes is known only after they have joined.
+#[derive(Debug)]
+pub(crate) struct RestoreMembers {
+    check: QueueCheck,
+    expected: ExpectedHealth,
+    /// The number of members that queues had before, by virtual host and name. All other queues
+    /// get as many as they were declared with.
+    sizes: BTreeMap<[String; 2], usize>,
+}
+
+impl RestoreMembers {
+    pub(crate) fn step(
+        release: &Release,
+        state: &ClusterState,
+        sizes: BTreeMap<[String; 2], usize>,
+    ) -> Step {
+        let check = QueueCheck::new(release, state);
+        Step::changes("restore the members", "of quorum queues, streams and their coordinator")
+            .action(Self { check, expected: ExpectedHealth::of(release), sizes })
+            .done("members restored")
+    }
+}
+
+impl Task for RestoreMembers {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![Repair::Add.command(target, &target.first_pod(), "", &[], LIMIT)]
+    }
+
+    /// Does not fail for what it cannot repair, because the check of the health follows.
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let Plan { target, names, timeout, .. } = run.plan;
+        let query = HealthQuery { expected: &self.expected, target, names, secrets: run.secrets };
+
+        wait::poll(run, (2 * LIMIT).min(*timeout), || {
+            let answers = query.fetch(&run.context.tools)?.answers;
+            let reply = run.run(&queues::list(target, &target.first_pod()))?;
+            let Ok(mut cluster) = queues::read(&reply) else { return Ok(Some(false)) };
+            for queue in &mut cluster.queues {
+                queue.size = self.sizes.get(&queue.names()).copied().unwrap_or(queue.size);
+            }
+
+            let repairs = self.check.repairs(&cluster, &answers);
+            for ((repair, broker), subjects) in &repairs {
+                run.run(subjects.command(*repair, broker, target, *timeout).command())?;
+            }
+            Ok(Some(repairs.is_empty()))
+        })?;
+        Ok(())
     }
 }
 

@@ -25,6 +25,7 @@ pub(super) fn evaluate(
             Err(format!("on Khepri a force boot has no effect{instead}"))
         }
         Strategy::KhepriStandalone => standalone(evidence, quorum, requested_pod),
+        Strategy::Replace => super::replace::evaluate(evidence, requested_pod),
         Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
     }
 }

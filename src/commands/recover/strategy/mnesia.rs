@@ -27,6 +27,7 @@ pub(super) fn evaluate(
         Strategy::Forget => shutdown.forget(),
         Strategy::ForceBoot => shutdown.force_boot(),
         Strategy::KhepriStandalone => Err("the metadata is in Mnesia".to_owned()),
+        Strategy::Replace => super::replace::evaluate(evidence, requested_pod),
         Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
     }
 }
@@ -95,7 +96,7 @@ impl FullShutdown<'_> {
             Some(pod) => pod,
             None if order.confidence == Confidence::Tie => {
                 let tied = order.newest.join(" and ");
-                return Err(format!("{tied} tie: use `newest-first`, or name one with --node"));
+                return Err(format!("{tied} tie: use `newest-first`, or name one with --broker"));
             }
             None => order.newest.first().map(String::as_str).unwrap_or_default(),
         };

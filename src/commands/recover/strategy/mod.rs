@@ -10,6 +10,7 @@ pub use crate::release::state::recovery_note::{Strategy, StrategyDetails};
 
 mod khepri;
 mod mnesia;
+mod replace;
 pub mod table;
 pub mod tried;
 
@@ -46,6 +47,7 @@ impl StrategyOption {
             Strategy::Together => format!("start {first} together, then the others"),
             Strategy::NewestFirst => format!("start {first} first, then the others"),
             Strategy::Forget => format!("start {first}, forget {lost}, then let it rejoin"),
+            Strategy::Replace => format!("give up the data of {lost}, then let it rejoin"),
             Strategy::ForceBoot => format!("force boot of {first}, then the others"),
             Strategy::KhepriStandalone => {
                 format!("continue with {first} alone, then let {lost} rejoin")
@@ -125,6 +127,9 @@ fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -
     }
     if evidence.damaged().next().is_some() {
         return only_repair(strategy, evidence, "would make the damage worse");
+    }
+    if strategy == Strategy::Replace {
+        return replace::evaluate(evidence, requested_pod);
     }
     if evidence.healthy() {
         return Err("all brokers run: there is nothing to recover".to_owned());
@@ -214,7 +219,7 @@ fn members_of_mnesia(evidence: &Evidence) -> Vec<&String> {
 fn details_without(evidence: &Evidence, first: Vec<String>, lost: &[String]) -> StrategyDetails {
     let separate_brokers =
         evidence.pods_where(|node| node.is_separate_broker && lost.contains(&node.pod));
-    StrategyDetails { first, lost: lost.to_vec(), separate_brokers, repair: None }
+    StrategyDetails { first, lost: lost.to_vec(), separate_brokers, ..StrategyDetails::default() }
 }
 
 fn blank_volume_refusal(lost: &[String]) -> String {

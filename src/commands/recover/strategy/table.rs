@@ -60,7 +60,7 @@ pub(crate) fn page(options: &[StrategyOption], folds_refused: bool) -> Page {
 /// Returns a command, with its cost, if no strategy is allowed. It suggests a rebuild only if every
 /// volume was read and is empty.
 pub fn last_resort(name: &str, evidence: &Evidence) -> Option<Text> {
-    // `--node` is ignored: the refusal of one broker does not rule out a strategy.
+    // `--broker` is ignored: the refusal of one broker does not rule out a strategy.
     if evidence.healthy()
         || evaluate_all(evidence, None).iter().any(|option| option.details.is_ok())
     {

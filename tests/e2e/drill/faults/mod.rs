@@ -3,6 +3,8 @@
 mod brokers;
 mod kubernetes;
 mod queues;
+mod replace;
+mod serving;
 mod shutdowns;
 mod volumes;
 
@@ -34,6 +36,7 @@ pub(super) const SOAKED: [(&str, Setup); 3] =
 
 /// One row of the drill.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "the columns of a table")]
 pub(super) struct Fault {
     pub(super) name: &'static str,
     pub(super) setup: Setup,
@@ -59,6 +62,8 @@ pub(super) struct Fault {
     pub(super) known_gaps: &'static [&'static str],
     /// Whether the next row can use the release.
     pub(super) leaves_whole: bool,
+    /// Whether the fault hits the pods of other tests too.
+    pub(super) needs_whole_cluster: bool,
     /// Whether `tests/run` runs the row without `--all`.
     pub(super) is_core: bool,
 }
@@ -83,6 +88,7 @@ impl Fault {
             needs_rebuild: false,
             known_gaps: &[],
             leaves_whole: true,
+            needs_whole_cluster: false,
             is_core: false,
         }
     }
@@ -98,8 +104,15 @@ impl Fault {
 
 /// Returns all rows. Neighbours are of different kinds, so that they rarely need the same release.
 pub(super) fn all() -> Vec<Fault> {
-    let kinds =
-        [shutdowns::rows(), volumes::rows(), brokers::rows(), queues::rows(), kubernetes::rows()];
+    let kinds = [
+        shutdowns::rows(),
+        volumes::rows(),
+        brokers::rows(),
+        queues::rows(),
+        kubernetes::rows(),
+        serving::rows(),
+        replace::rows(),
+    ];
     let longest = kinds.iter().map(Vec::len).max().unwrap_or_default();
     (0..longest)
         .flat_map(|index| kinds.iter().filter_map(move |rows| rows.get(index).copied()))

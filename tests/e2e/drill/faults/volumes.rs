@@ -52,8 +52,6 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             says: &["together, then the others"],
-            known_gaps: &["mq-2 serves no consumer of `stream`"],
-            leaves_whole: false,
             lost_volumes: &[2],
             ..Fault::new("one volume is lost, Khepri", ON_KHEPRI, one_is_lost, "KHEPRI-LEADER")
         },

@@ -1,5 +1,5 @@
-//! Finds out why queues or their members do not run. `doctor` reports the result, and `recover`
-//! plans from stopped.
+//! Finds out why queues or their members do not run. The verdict and `doctor` report the result,
+//! and `recover` plans from it.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -19,7 +19,7 @@ pub enum Cause {
     RaftStopped,
     /// The broker does not run now, but belongs to the release.
     BrokerDown,
-    /// The release has no pod for the broker, or the cluster has forgotten stopped.
+    /// The release has no pod for the broker, or the cluster has forgotten it.
     BrokerLost,
 }
 
@@ -48,6 +48,11 @@ pub struct QueueFault<'a> {
 impl QueueFault<'_> {
     pub fn runs(&self) -> bool {
         self.queue.state() == QueueState::Running
+    }
+
+    /// Returns whether the leader or a member does not run.
+    pub fn lacks_member(&self) -> bool {
+        !self.runs() || !self.absent.is_empty()
     }
 
     pub fn has(&self, cause: Cause) -> bool {

@@ -1,0 +1,54 @@
+//! The rules that report problems of the verdict itself, and brokers that run without being ready.
+
+use crate::commands::doctor::finding::{Finding, Layer};
+use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, USUAL_START};
+use crate::error::code::ErrorCode;
+use crate::release::finding::Severity;
+use crate::release::state::PodState;
+
+/// Returns the problems of the verdict for which no other rule knows a deeper cause.
+pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
+    let mut findings = Vec::new();
+    for problem in &snapshot.problems {
+        let (layer, may_end_by_itself) = match problem.code {
+            ErrorCode::NodeLost => (Layer::Scheduling, false),
+            ErrorCode::Frozen | ErrorCode::Partition => (Layer::Cluster, false),
+            ErrorCode::MetadataStore => (Layer::Cluster, true),
+            ErrorCode::OtherData | ErrorCode::Maintenance | ErrorCode::Listener => {
+                (Layer::Broker, false)
+            }
+            ErrorCode::StreamCoordinator => (Layer::Broker, true),
+            ErrorCode::NoEndpoints => (Layer::Access, false),
+            _ => continue,
+        };
+
+        let mut finding = problem.clone();
+        if may_end_by_itself && snapshot.is_changing() {
+            finding.severity = Severity::Information;
+        }
+        findings.push((layer, finding));
+    }
+    findings
+}
+
+/// Symptom: the broker runs, but the Service sends no client to it.
+/// Cause: its readiness probe fails, for example because it logs in with another password.
+/// Source: Kubernetes documentation, Configure Probes, "Define readiness probes".
+pub(super) fn failing_readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let is_unready = broker.runs() && matches!(broker.pod.state, PodState::Booting(_));
+    let is_explained = snapshot.problems.iter().any(|problem| {
+        matches!(problem.code, ErrorCode::Maintenance | ErrorCode::Listener)
+            && problem.is_about(broker.name())
+    });
+    let uptime = broker.probe.answer.as_ref()?.uptime?;
+    if !is_unready || is_explained || uptime < USUAL_START.unsigned_abs() {
+        return None;
+    }
+
+    let warning = broker.warning.as_ref().filter(|text| text.contains("Readiness probe failed"))?;
+    let title = format!("{} runs, but gets no clients: its readiness probe fails", broker.name());
+    let finding = Finding::error(ErrorCode::NotReady, title)
+        .evidence(format!("Kubernetes: {warning}"))
+        .fix(snapshot.then_upgrade("correct the readiness probe in the profile"));
+    Some(finding)
+}

@@ -1,0 +1,84 @@
+%% Whether one broker serves clients, beyond the fact that it runs.
+-module(mqctl_health).
+
+-export([serving/0, peers/0, closed_ports/0, raft_role/1, is_other_data/2]).
+
+
+-spec serving() -> map().
+serving() ->
+    #{
+      inMaintenance => rabbit_maintenance:is_being_drained_local_read(node()),
+      amqpPorts => configured_ports(rabbit),
+      closedPorts => closed_ports(),
+      metadataStore => raft_role(rabbitmq_metadata),
+      streamCoordinator => raft_role(rabbit_stream_coordinator),
+      otherData => other_data()
+     }.
+
+
+%% The members whose Erlang VM answers, and those of them that share the metadata with this broker. RabbitMQ's own list
+%% waits 10 seconds for a member that is cut off, and does not show that Mnesia stays split after the network has healed.
+-spec peers() -> #{reachable := [node()], up := [node()]}.
+peers() ->
+    Members = lists:sort(mqctl_versions:members()),
+    Replies = lists:zip(Members, erpc:multicall(Members, rabbit, is_running, [], 3000)),
+    Sharing =
+        case mqctl_versions:uses_khepri() of
+            true -> Members;
+            _ -> mnesia:system_info(running_db_nodes)
+        end,
+    #{
+      reachable => [ Broker || {Broker, {ok, _}} <- Replies ],
+      up => [ Broker || {Broker, {ok, true}} <- Replies, lists:member(Broker, Sharing) ]
+     }.
+
+
+%% The ports for clients that the configuration has, but on which no listener accepts connections. A test connection
+%% would leave a line in the log at each check.
+-spec closed_ports() -> [inet:port_number()].
+closed_ports() ->
+    Running = [ Application || {Application, _, _} <- application:which_applications() ],
+    Protocols = [ Application || Application <- [rabbit, rabbitmq_mqtt, rabbitmq_stomp, rabbitmq_stream], lists:member(Application, Running) ],
+    %% A suspended listener has no port.
+    Open = [ catch ranch:get_port(Listener) || {Listener, _} <- ranch_server:get_listener_sups() ],
+    lists:usort(lists:flatmap(fun(Application) -> configured_ports(Application) end, Protocols)) -- Open.
+
+
+configured_ports(Application) ->
+    Listeners = application:get_env(Application, tcp_listeners, []) ++ application:get_env(Application, ssl_listeners, []),
+    [ Port || Listener <- Listeners, Port <- [port(Listener)], is_integer(Port), Port > 0 ].
+
+
+port(WithAddress) when is_tuple(WithAddress) -> element(2, WithAddress);
+port(Port) -> Port.
+
+
+%% The role of this broker's member in the Raft cluster of this name.
+-spec raft_role(atom()) -> leader | follower | down.
+raft_role(Name) ->
+    case is_pid(whereis(Name)) andalso ets:lookup(ra_state, Name) of
+        false -> down;
+        [Row] when element(2, Row) =:= leader -> leader;
+        _ -> follower
+    end.
+
+
+%% A broker ignores the folders of other node names, such as those on a volume that was restored into another namespace.
+other_data() ->
+    Own = mqctl_versions:data_folder(),
+    Parent = filename:dirname(Own),
+    [ #{path => mqctl_text:from_bytes(unicode:characters_to_binary(Folder)), bytes => folder_size(Folder)}
+      || Name <- filelib:wildcard("*@*", Parent),
+         is_other_data(Name, filename:basename(Own)),
+         Folder <- [filename:join(Parent, Name)],
+         filelib:is_dir(filename:join(Folder, "msg_stores")) ].
+
+
+%% RabbitMQ and mqctl keep copies beside the broker's own folder.
+-spec is_other_data(string(), string()) -> boolean().
+is_other_data(Name, Own) ->
+    Name =/= Own andalso not lists:prefix("mqctl-", Name) andalso not lists:suffix("-upgrade-backup", Name).
+
+
+folder_size(Folder) ->
+    lists:sum(lists:map(fun filelib:file_size/1, filelib:wildcard(filename:join(Folder, "**")))).

@@ -1,0 +1,139 @@
+//! A problem of a release, with its evidence and its fix.
+
+use serde::Serialize;
+
+use crate::error::code::ErrorCode;
+use crate::text::{Style, Text};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    Information,
+    Warning,
+    Error,
+}
+
+impl Severity {
+    pub fn mark(self) -> Text {
+        match self {
+            Self::Information => "i".into(),
+            Self::Warning => Style::Warning.text("‼"),
+            Self::Error => Style::Bad.text("×"),
+        }
+    }
+}
+
+/// A problem that exists or is expected.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    pub code: ErrorCode,
+    pub severity: Severity,
+    /// The problem does not exist yet, but it is expected.
+    pub forecast: bool,
+    /// The pods, volume claims or queues that have the problem.
+    pub subjects: Vec<String>,
+    /// One sentence.
+    #[serde(rename = "message")]
+    pub title: String,
+    /// The observations that prove the problem.
+    #[serde(rename = "proof")]
+    pub evidence: Vec<String>,
+    /// A command to paste, or a line of the profile to change.
+    pub fix: Text,
+    /// The data that this fix, or another obvious one, would lose.
+    pub risk: String,
+}
+
+impl Finding {
+    fn new(code: ErrorCode, severity: Severity, title: impl Into<String>) -> Self {
+        Self {
+            code,
+            severity,
+            forecast: false,
+            subjects: Vec::new(),
+            title: title.into(),
+            evidence: Vec::new(),
+            fix: Text::default(),
+            risk: "none".to_owned(),
+        }
+    }
+
+    pub fn error(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self::new(code, Severity::Error, title)
+    }
+
+    pub fn warning(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self::new(code, Severity::Warning, title)
+    }
+
+    pub fn information(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self::new(code, Severity::Information, title)
+    }
+
+    pub fn forecast(code: ErrorCode, title: impl Into<String>) -> Self {
+        Self { forecast: true, ..Self::warning(code, title) }
+    }
+
+    /// Turns an error into a warning, for example if the broker still serves clients.
+    #[must_use]
+    pub fn warning_if(mut self, is_warning: bool) -> Self {
+        if is_warning {
+            self.severity = Severity::Warning;
+        }
+        self
+    }
+
+    #[must_use]
+    pub fn subjects<S: Into<String>>(mut self, subjects: impl IntoIterator<Item = S>) -> Self {
+        self.subjects = subjects.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Sets the subject, unless the finding has one already.
+    pub(crate) fn about(self, pod: &str) -> Self {
+        if self.subjects.is_empty() { self.subjects([pod]) } else { self }
+    }
+
+    pub(crate) fn is_error(&self) -> bool {
+        self.severity == Severity::Error
+    }
+
+    pub(crate) fn is_about(&self, pod: &str) -> bool {
+        self.subjects.iter().any(|subject| subject == pod)
+    }
+
+    #[must_use]
+    pub fn evidence(self, line: impl Into<String>) -> Self {
+        self.evidence_lines([line])
+    }
+
+    /// An `Option` adds one line or none.
+    #[must_use]
+    pub fn evidence_lines<S: Into<String>>(mut self, lines: impl IntoIterator<Item = S>) -> Self {
+        self.evidence.extend(lines.into_iter().map(Into::into));
+        self
+    }
+
+    #[must_use]
+    pub fn fix(mut self, fix: impl Into<Text>) -> Self {
+        self.fix = fix.into();
+        self
+    }
+
+    #[must_use]
+    pub fn risk(mut self, risk: impl Into<String>) -> Self {
+        self.risk = risk.into();
+        self
+    }
+}
+
+/// Returns the beginning of a sentence about these pods: `rmq-0 waits`, `rmq-0, rmq-1 wait`.
+pub(crate) fn pods_do(pods: &[&str], singular: &str, plural: &str) -> String {
+    let verb = if pods.len() == 1 { singular } else { plural };
+    format!("{} {verb}", pods.join(", "))
+}
+
+/// A fix with a remark in a column of its own: `mqctl plan rmq     shows the remaining changes`.
+pub(crate) fn with_remark(fix: impl Into<Text>, remark: impl Into<Text>) -> Text {
+    Text::join([fix.into(), remark.into()], "     ")
+}

@@ -1,0 +1,137 @@
+//! The problems of single brokers.
+
+use super::{ExpectedHealth, Health};
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::serving::{OtherData, Serving};
+use crate::rabbitmq::{BrokerStatus, alarm};
+use crate::release::finding::{Finding, pods_do, with_remark};
+use crate::release::state::PodState;
+use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
+use crate::text::printable::one_line;
+use crate::text::{Text, mqctl};
+use crate::ui::output::format_bytes;
+
+impl ExpectedHealth {
+    pub(super) fn problems_of(
+        &self,
+        pod: &str,
+        answer: &BrokerStatus,
+        secrets: &SecretStore,
+    ) -> Vec<Finding> {
+        let problem =
+            |code, title: String| Finding::error(code, title).fix(mqctl!["doctor", self.profile]);
+        if answer.running == Some(false) {
+            return vec![problem(ErrorCode::NotReady, format!("`{pod}` has not booted"))];
+        }
+
+        let mut problems = Vec::new();
+        let cookie = answer.cookie.as_deref().and_then(Fingerprint::from_hex);
+        let expected_cookie = secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
+        if cookie.zip(expected_cookie).is_some_and(|(own, expected)| own != expected)
+            && !self.any_cookie
+        {
+            let title = format!("`{pod}` uses another Erlang cookie");
+            problems.push(problem(ErrorCode::CredMismatch, title));
+        }
+
+        let size = self.pods.len();
+        if let Some(up) = answer.up.as_ref().map(Vec::len).filter(|up| *up != size) {
+            let title =
+                format!("`{pod}` sees {up} of {size} members: the brokers are not one cluster");
+            problems.push(problem(ErrorCode::NotWhole, title));
+        }
+
+        for term in answer.alarms.iter().flatten() {
+            let is_disk = alarm::parse(term).is_some_and(|(resource, _)| resource == "disk");
+            let code = if is_disk { ErrorCode::DiskAlarm } else { ErrorCode::Mem };
+            problems.push(problem(code, alarm::describe(term)));
+        }
+
+        if answer.login == Some(false) && answer.external_login().is_none() && !self.any_password {
+            let title = format!(
+                "`{pod}` refuses the login of `{}`: its volume was created with another password",
+                self.username
+            );
+            let fix = "write the password that the volumes were created with into the secrets file";
+            problems.push(problem(ErrorCode::CredMismatch, title).fix(fix));
+        }
+        problems
+    }
+}
+
+impl<'a> Health<'a> {
+    /// Source: RabbitMQ documentation, Upgrades, "Maintenance Mode".
+    pub(super) fn in_maintenance(&self) -> Option<Finding> {
+        let pods = self.pods_where(|serving| serving.in_maintenance);
+        if pods.is_empty() {
+            return None;
+        }
+
+        let title = format!("{} in maintenance mode", pods_do(&pods, "is", "are"));
+        let finding = Finding::error(ErrorCode::Maintenance, title)
+            .subjects(pods)
+            .evidence("`rabbitmq-upgrade drain` has closed the listeners and all connections")
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "ends the maintenance"));
+        Some(finding)
+    }
+
+    pub(super) fn closed_listeners(&self) -> Option<Finding> {
+        let is_closed =
+            |serving: &Serving| !serving.in_maintenance && !serving.closed_ports.is_empty();
+        let pods = self.pods_where(is_closed);
+        if pods.is_empty() {
+            return None;
+        }
+
+        let ports =
+            self.serving().filter(|(_, serving)| is_closed(serving)).map(|(pod, serving)| {
+                let ports = Text::join(serving.closed_ports.iter().map(u16::to_string), ", ");
+                format!("{pod}: configured, but closed: port {ports}")
+            });
+        let title = format!("{} connections", pods_do(&pods, "refuses", "refuse"));
+        let finding = Finding::error(ErrorCode::Listener, title)
+            .subjects(pods)
+            .evidence_lines(ports)
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "opens the listeners"));
+        Some(finding)
+    }
+
+    /// One finding for each folder, because each needs its own command.
+    pub(super) fn other_data(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (pod, serving) in self.serving() {
+            for OtherData { path, bytes } in &serving.other_data {
+                let (parent, name) = path.rsplit_once('/').unwrap_or((".", path));
+                let own_name = self.answer_of(pod).map_or(pod, |answer| &answer.node);
+                let aside = format!("{parent}/mqctl-ignored-{name}");
+                let set_aside = self.target.exec(pod, &["mv", "--", path, &aside]);
+
+                let title = format!(
+                    "{pod} ignores {} of queues and messages on its volume",
+                    format_bytes(*bytes)
+                );
+                let risk = "none; clients get this data only from a release with the earlier name, \
+                            namespace and chart";
+                let finding = Finding::error(ErrorCode::OtherData, title)
+                    .subjects([pod])
+                    .evidence(format!("the data belongs to the node name `{}`", one_line(name)))
+                    .evidence(format!("the broker runs as `{own_name}`"))
+                    .fix(with_remark(set_aside, "keeps the folder, and goes on without its data"))
+                    .risk(risk);
+                findings.push(finding);
+            }
+        }
+        findings
+    }
+
+    fn pods_where(&self, condition: impl Fn(&Serving) -> bool) -> Vec<&'a str> {
+        self.serving().filter(|(_, serving)| condition(serving)).map(|(pod, _)| pod).collect()
+    }
+
+    /// Leaves out pods that are stopping, because their preStop hook drains the broker.
+    pub(super) fn serving(&self) -> impl Iterator<Item = (&'a str, &'a Serving)> {
+        self.running()
+            .filter(|(pod, _)| self.pod(pod).is_none_or(|pod| pod.state != PodState::Terminating))
+            .filter_map(|(pod, answer)| Some((pod, answer.serving.as_ref()?)))
+    }
+}

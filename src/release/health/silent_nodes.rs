@@ -1,0 +1,65 @@
+//! Finds Kubernetes nodes that do not answer. Kubernetes needs almost a minute to notice that, and
+//! a call into one of their pods hangs until its time limit.
+
+use std::time::Duration;
+
+use crate::kube::kubectl;
+use crate::kube::target::Target;
+use crate::release::state::{BrokerPod, PodState};
+use crate::system::process::{CommandOutput, CommandRunner};
+use crate::system::secret::SecretStore;
+
+/// After this time, mqctl looks for the reason why a call into a pod has not ended.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(4);
+
+/// A kubelet starts a program that does nothing within this time, even on a busy node.
+const LIMIT: Duration = Duration::from_secs(7);
+
+/// Returns the positions of the pods that are not worth waiting for. `so_far` has the reply to a
+/// call into each pod, which counts as timed out while the call runs.
+pub(crate) fn find(
+    tools: &CommandRunner,
+    target: &Target,
+    pods: &[String],
+    so_far: &[CommandOutput],
+) -> Vec<usize> {
+    let awaited: Vec<usize> = (0..pods.len()).filter(|index| so_far[*index].timed_out).collect();
+    let calls: Vec<_> = awaited
+        .iter()
+        .map(|index| kubectl::exec_nothing(target, &pods[*index]).with_timeout(LIMIT))
+        .collect();
+
+    let replies = tools.run_all(&calls, &SecretStore::default());
+    let silent = awaited.into_iter().zip(replies);
+    silent
+        .filter(|(_, reply)| reply.as_ref().is_ok_and(is_silent))
+        .map(|(index, _)| index)
+        .collect()
+}
+
+/// Sets the state of the pods whose nodes did not answer. If no node has answered, the API server
+/// may be unable to reach any of them, so nothing is known.
+pub(crate) fn mark(pods: &mut [BrokerPod], names: &[String], replies: &[CommandOutput]) {
+    let calls = || names.iter().zip(replies);
+    let answering_nodes: Vec<String> = pods
+        .iter()
+        .filter(|pod| calls().any(|(name, reply)| *name == pod.name && reply.success()))
+        .filter_map(|pod| pod.node.clone())
+        .collect();
+    if answering_nodes.is_empty() {
+        return;
+    }
+
+    for pod in pods {
+        let is_on_other_node =
+            pod.node.as_ref().is_some_and(|node| !answering_nodes.contains(node));
+        if is_on_other_node && calls().any(|(name, reply)| *name == pod.name && is_silent(reply)) {
+            pod.state = PodState::NodeLost;
+        }
+    }
+}
+
+/// A broker that hangs is different: the time limit inside its container ends the call first.
+fn is_silent(reply: &CommandOutput) -> bool {
+    reply.timed_out || reply.stderr.contains("error dialing backend")
+}

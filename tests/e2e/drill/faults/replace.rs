@@ -1,0 +1,90 @@
+//! One broker is beyond repair, while the others serve clients.
+
+use std::time::Duration;
+
+use super::{CLOUDPIRATES, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
+use crate::drill::release::Release;
+use crate::harness::findings::DOCTOR;
+use crate::harness::nodes::SilentNode;
+use crate::harness::outage::halt;
+
+pub(super) fn rows() -> Vec<Fault> {
+    vec![
+        Fault {
+            evidence: &["of mq-2 does not answer"],
+            says: &["`classic.mq-2`", "claim data-mq-2 deleted"],
+            lost_volumes: &[2],
+            needs_whole_cluster: true,
+            leaves_whole: false, // two brokers share a node then
+            ..Fault::new(
+                "a node is lost with its volume, Khepri",
+                ON_KHEPRI,
+                lose_node,
+                "NODE-LOST",
+            )
+        },
+        Fault {
+            evidence: &["the stream coordinator does not run on mq-1"],
+            lost_volumes: &[1],
+            ..Fault::new(
+                "a blank broker joins by itself, Khepri",
+                ON_KHEPRI,
+                |release| lose_volume(release, 1),
+                "STREAM-COORDINATOR",
+            )
+        },
+        Fault {
+            says: &[" forgotten"],
+            lost_volumes: &[2],
+            ..Fault::new(
+                "a volume is lost beside running brokers, cloudpirates",
+                CLOUDPIRATES,
+                |release| lose_volume(release, 2),
+                "EMPTY-BROKER",
+            )
+        },
+        replaced("the first broker is replaced, Khepri", ON_KHEPRI),
+        replaced("the first broker is replaced", ON_MNESIA),
+        replaced("the first broker is replaced, 3.10", ON_3_10),
+        replaced("the first broker is replaced, operator", OPERATOR),
+        replaced("the first broker is replaced, groundhog2k", GROUNDHOG2K),
+    ]
+}
+
+/// The user gives up a broker that still has its volume, instead of repairing it.
+fn replaced(name: &'static str, setup: crate::harness::setup::Setup) -> Fault {
+    let drain = |release: &mut Release| {
+        release.world.namespace.shell(release.world.pod(0), "rabbitmq-upgrade drain");
+    };
+    Fault {
+        remedy: Some(replace_first),
+        lost_volumes: &[0],
+        ..Fault::new(name, setup, drain, "MAINTENANCE")
+    }
+}
+
+fn replace_first(release: &mut Release) {
+    let replace = "mqctl recover mq --strategy replace --broker 0";
+    assert!(release.advised.execute(&mut release.world, replace), "{}", release.transcript());
+
+    let pod = release.world.pod(0);
+    let find = format!("find /var/lib/rabbitmq/ -path '*/mqctl-copy-of-{pod}.*' -name msg_stores");
+    assert_ne!(release.world.namespace.shell(pod, &find), "", "the volume has the copy");
+}
+
+fn lose_volume(release: &mut Release, ordinal: u32) {
+    let world = &release.world;
+    let claim = world.claim(ordinal);
+    world.namespace.kubectl(&["delete", "persistentvolumeclaim", &claim, "--wait=false"]);
+    halt(world, &[world.pod(ordinal)]);
+}
+
+/// `doctor` names the node before Kubernetes has noticed anything.
+fn lose_node(release: &mut Release) {
+    release.silent_node = Some(SilentNode::of(&release.world, "mq-2"));
+
+    let ran = release.world.mqctl(&DOCTOR);
+    assert_eq!(ran.json()["findings"][0]["code"], "NODE-LOST", "{}", ran.everything());
+    println!("       doctor named the node after {:.1} s", ran.took.as_secs_f64());
+    assert!(ran.took < Duration::from_secs(30), "doctor waits for no call into that node");
+}

@@ -1,0 +1,106 @@
+//! All brokers run, but clients are not served.
+
+use serde_json::json;
+
+use super::{BITNAMI, Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
+use crate::drill::release::Release;
+use crate::harness::outage::eval;
+
+pub(super) fn rows() -> Vec<Fault> {
+    vec![
+        Fault {
+            says: &["end the maintenance of mq-0"],
+            is_core: true,
+            ..Fault::new("a broker is left in maintenance mode", ONE_BROKER, drain, "MAINTENANCE")
+        },
+        Fault {
+            evidence: &["mq-1: configured, but closed: port 5672"],
+            ..Fault::new("the listeners are suspended, 3.10", ON_3_10, suspend, "LISTENER")
+        },
+        Fault {
+            evidence: &["no ready pod has the labels of its selector"],
+            ..Fault::new("the Service selects no pod", ONE_BROKER, wrong_selector, "NO-ENDPOINTS")
+        },
+        Fault {
+            evidence: &["its port 5672 leads to 5999"],
+            ..Fault::new(
+                "the Service leads to a closed port",
+                ONE_BROKER,
+                wrong_port,
+                "NO-ENDPOINTS",
+            )
+        },
+        Fault {
+            evidence: &["the data belongs to the node name `rabbit@mq-0.mq-headless.old"],
+            ..Fault::new(
+                "a volume has the data of another name",
+                ONE_BROKER,
+                other_data,
+                "OTHER-DATA",
+            )
+        },
+        Fault {
+            evidence: &["does not run on mq-1"],
+            ..Fault::new(
+                "the stream coordinator loses a member",
+                ON_MNESIA,
+                coordinator_without_data,
+                "STREAM-COORDINATOR",
+            )
+        },
+        Fault::new("a broker freezes, bitnami", BITNAMI, freeze, "FROZEN"),
+        Fault {
+            evidence: &["majority", "minority"],
+            repair: Some(heal),
+            ..Fault::new("one broker is cut off", ON_MNESIA, cut_off, "PARTITION")
+        },
+        Fault {
+            evidence: &["majority", "minority"],
+            repair: Some(heal),
+            ..Fault::new("one broker is cut off, Khepri", ON_KHEPRI, cut_off, "PARTITION")
+        },
+    ]
+}
+
+fn drain(release: &mut Release) {
+    release.world.namespace.shell("mq-0", "rabbitmq-upgrade drain");
+}
+
+fn suspend(release: &mut Release) {
+    release.world.namespace.shell("mq-1", "rabbitmqctl suspend_listeners");
+}
+
+fn wrong_selector(release: &mut Release) {
+    let patch = json!({"spec": {"selector": {"app.kubernetes.io/instance": "other"}}});
+    release.world.namespace.patch("service/mq", &patch);
+}
+
+fn wrong_port(release: &mut Release) {
+    let patch = json!({"spec": {"ports": [{"port": 5672, "targetPort": 5999}]}}).to_string();
+    release.world.namespace.kubectl(&["patch", "service", "mq", "--patch", &patch]);
+}
+
+/// A volume that is restored into another namespace looks like this.
+fn other_data(release: &mut Release) {
+    let copy = "cd /var/lib/rabbitmq/mnesia && \
+                cp -a rabbit@mq-0.*.local rabbit@mq-0.mq-headless.old.svc.cluster.local";
+    release.world.namespace.shell("mq-0", copy);
+}
+
+fn coordinator_without_data(release: &mut Release) {
+    let delete = "ra:force_delete_server(coordination, {rabbit_stream_coordinator, node()}).";
+    eval(&release.world, "mq-1", delete);
+}
+
+/// The first process of a container ignores this signal from within it, so it comes from the node.
+fn freeze(release: &mut Release) {
+    crate::harness::nodes::signal_broker(&release.world, "mq-2", "STOP");
+}
+
+fn cut_off(release: &mut Release) {
+    crate::harness::nodes::cut_off(&release.world, "mq-2");
+}
+
+fn heal(release: &mut Release) {
+    crate::harness::nodes::heal(&release.world);
+}

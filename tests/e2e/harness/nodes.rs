@@ -1,0 +1,78 @@
+//! Faults that only the nodes of the test cluster can cause.
+
+use std::process::Command;
+
+use super::world::World;
+
+/// Runs a shell script beside the control plane, where it sees the processes and the network of
+/// all nodes.
+#[track_caller]
+fn on_nodes(script: &str) {
+    let variable = |name| std::env::var(name).expect("tests/cluster/env sets it");
+    let mut node = Command::new(variable("MQCTL_E2E_NODE"));
+    World::run(node.args([&variable("MQCTL_E2E_NAME"), "0", "sh", "-ec", script])).expect(0);
+}
+
+fn field(world: &World, pod: &str, pointer: &str) -> String {
+    let object = world.namespace.object("pod", pod);
+    object.pointer(pointer).and_then(|value| value.as_str()).expect("the pod runs").to_owned()
+}
+
+/// Sends a signal to the Erlang VM of this broker.
+pub(crate) fn signal_broker(world: &World, pod: &str, signal: &str) {
+    let uid = field(world, pod, "/metadata/uid");
+    on_nodes(&format!(
+        "for pid in $(pgrep beam.smp); do
+           if grep -qs {uid} /proc/$pid/mountinfo; then kill -{signal} $pid; fi
+         done"
+    ));
+}
+
+/// Drops the packets between this broker and the others. Clients and probes still reach it.
+pub(crate) fn cut_off(world: &World, pod: &str) {
+    let address = |pod| field(world, pod, "/status/podIP");
+    let others: Vec<String> =
+        world.brokers().into_iter().filter(|other| *other != pod).map(address).collect();
+    let (alone, others, table) = (address(pod), others.join(", "), &world.namespace.0);
+    on_nodes(&format!(
+        "nft -f - <<'RULES'
+table inet {table} {{
+  chain forward {{
+    type filter hook forward priority -10
+    ip saddr {alone} ip daddr {{ {others} }} drop
+    ip daddr {alone} ip saddr {{ {others} }} drop
+  }}
+}}
+RULES"
+    ));
+}
+
+pub(crate) fn heal(world: &World) {
+    on_nodes(&format!("nft delete table inet {}", world.namespace.0));
+}
+
+/// A node whose kubelet stands still. It goes on when this value is dropped.
+pub(crate) struct SilentNode(String);
+
+impl SilentNode {
+    /// Silences the node of this pod, and ends its broker as a power failure does.
+    pub(crate) fn of(world: &World, pod: &str) -> Self {
+        let node = Self(field(world, pod, "/spec/nodeName"));
+        node.signal_kubelet("STOP");
+        signal_broker(world, pod, "KILL");
+        node
+    }
+
+    fn signal_kubelet(&self, signal: &str) {
+        let number = self.0.trim_start_matches(|c: char| !c.is_ascii_digit());
+        on_nodes(&format!(
+            "kill -{signal} $(cat /var/tmp/mqctl-e2e/$MQCTL_E2E_NAME/log/kubelet{number}.pid)"
+        ));
+    }
+}
+
+impl Drop for SilentNode {
+    fn drop(&mut self) {
+        self.signal_kubelet("CONT");
+    }
+}
