@@ -1,10 +1,12 @@
 //! The command line: the list of commands, their help, and the dispatch.
 //!
-//! A new command needs a variant of [`Command`], an arm in `run`, and a place in `OVERVIEW`.
+//! A new command needs a variant of [`Command`], an arm in `run`, and a place in `OVERVIEW`. If it
+//! can leave a release half changed, it also needs an arm in `operation_of`.
 
 use anyhow::Result;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
+use crate::commands::credentials::CredentialsCommand;
 use crate::commands::deploy::{install, plan, scale, upgrade};
 use crate::commands::doctor::bundle;
 use crate::commands::export::chart;
@@ -17,6 +19,7 @@ use crate::commands::{
 use crate::context::Context;
 use crate::context::globals::Globals;
 use crate::error::exit_code::ExitCode;
+use crate::kube::operation_record::OperationKind;
 use crate::text::command_name;
 
 pub use parse::parse;
@@ -139,6 +142,30 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Man(args) => man::run(args, context),
         Command::Version(_) => Ok(version::run(context)),
     }
+}
+
+/// The operation that the command runs or previews. mqctl records it, and refuses it while another
+/// one is half done that does not allow it.
+pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
+    Some(match command {
+        Command::Install(args) if args.without_chart => OperationKind::InstallWithoutChart,
+        Command::Install(_) => OperationKind::Install,
+        Command::Upgrade(args) if args.recreate_statefulset => OperationKind::RecreateStatefulSet,
+        Command::Plan(_) | Command::Upgrade(_) => OperationKind::Upgrade,
+        Command::Scale(args) => OperationKind::Scale(args.brokers),
+        Command::Restart(_) => OperationKind::Restart,
+        Command::Stop(_) => OperationKind::Stop,
+        Command::Start(_) => OperationKind::Start,
+        Command::Delete(args) if args.purge => OperationKind::Purge,
+        Command::Migrate(args) if !args.retire => OperationKind::Migrate,
+        Command::Delete(_) | Command::Migrate(_) => OperationKind::Delete,
+        Command::Rebuild(args) if !args.abandon => OperationKind::Rebuild,
+        Command::Recover(_) | Command::ForceBoot(_) => OperationKind::Recover,
+        Command::Credentials(credentials::CredentialsArgs {
+            command: CredentialsCommand::Rotate(args),
+        }) if !args.certificate && !args.abandon => OperationKind::rotation_of(args.secret()),
+        _ => return None,
+    })
 }
 
 /// The commands as `mqctl --help` lists them: each group has rows of names and a summary.

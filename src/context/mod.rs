@@ -13,6 +13,7 @@ use crate::chart::settings::ProfileKeys;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubeconfig::{self, Kubeconfig};
+use crate::kube::operation_record::OperationKind;
 use crate::profile::known_cluster::KnownCluster;
 use crate::system::process::{CommandRunner, Program};
 use crate::system::{input_file, machine};
@@ -30,6 +31,8 @@ pub(crate) struct Context {
     pub(crate) globals: Globals,
     pub(crate) tools: CommandRunner,
     pub(crate) interactivity: Interactivity,
+    /// What the command does to a release. `None` if it can run beside any unfinished operation.
+    pub(crate) operation: Option<OperationKind>,
     home: Option<PathBuf>,
     kubeconfig: OnceLock<Kubeconfig>,
     /// The cluster that the `context` of the loaded profile has led to before.
@@ -39,7 +42,7 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    pub(crate) fn new(globals: &Globals) -> Result<Self> {
+    pub(crate) fn new(globals: &Globals, operation: Option<OperationKind>) -> Result<Self> {
         match globals.color {
             Color::Auto => {}
             Color::Always => anstream::ColorChoice::Always.write_global(),
@@ -65,6 +68,7 @@ impl Context {
             globals: globals.clone().without_empty(),
             tools,
             interactivity,
+            operation,
             home: variable("HOME").map(PathBuf::from),
             kubeconfig: OnceLock::new(),
             known: OnceLock::new(),

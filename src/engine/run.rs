@@ -72,7 +72,7 @@ fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
     run.progress.start_step(&step.title);
     for action in &step.actions {
         run.context.stop_if_interrupted()?;
-        run.lock.require_held()?;
+        run.lock.require_held(run)?;
         run_action(run, action)
             .map_err(|error| hooks::explain_failure(run, step, action, error))?;
     }

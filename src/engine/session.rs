@@ -10,6 +10,7 @@ use super::{Impact, Plan, hooks, outdated, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
+use crate::kube::operation_record::OperationKind;
 use crate::system::secret::SecretStore;
 use crate::text::command_name;
 use crate::ui::output;
@@ -34,10 +35,11 @@ impl Context {
         plan_again: Option<&dyn Fn() -> Result<Plan>>,
     ) -> Result<ExitCode> {
         let plan = &hooks::add_to(self, plan, secrets)?;
+        lease::warn_of_unfinished(self, plan);
         if self.globals.dry_run || plan.steps.is_empty() {
             self.print_plan(plan);
             if !self.globals.dry_run {
-                lease::remove_abandoned(self, plan);
+                lease::remove_abandoned(self, plan, self.operation.as_ref());
             }
             return Ok(ExitCode::Success);
         }
@@ -51,7 +53,7 @@ impl Context {
             outdated::require_same_effects(self, plan, &with_hooks)?;
         }
 
-        let report = self.execute(plan, secrets)?;
+        let report = self.execute(plan, secrets, self.operation.as_ref())?;
         Ok(self.print_report(plan, report))
     }
 
@@ -76,7 +78,7 @@ impl Context {
         }
         require_consent(self, plan)?;
 
-        let report = self.execute(plan, secrets)?;
+        let report = self.execute(plan, secrets, None)?;
         Ok(self.print_problems(plan, report))
     }
 
@@ -102,7 +104,7 @@ impl Context {
             Ok(_) => {}
         }
 
-        let mut report = self.execute(plan, &mut SecretStore::default())?;
+        let mut report = self.execute(plan, &mut SecretStore::default(), None)?;
         self.stop_if_interrupted()?;
         match report.failed.take() {
             Some((_, error)) => Err(error),
@@ -117,7 +119,13 @@ impl Context {
             || self.globals.confirm.is_some()
     }
 
-    fn execute(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExecutionReport> {
+    /// `operation` is `None` for a plan that only prepares the operation of the command.
+    fn execute(
+        &self,
+        plan: &Plan,
+        secrets: &mut SecretStore,
+        operation: Option<&OperationKind>,
+    ) -> Result<ExecutionReport> {
         self.stop_if_interrupted()?;
         run::require_writable(plan)?;
         if let Some(known) = self.known.get()
@@ -128,7 +136,7 @@ impl Context {
             ));
         }
 
-        let lock = ReleaseLease::new(self, plan);
+        let lock = ReleaseLease::new(self, plan, operation);
         lock.acquire()?;
         outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
 
@@ -145,8 +153,10 @@ impl Context {
         };
         let report = lock.with_renewal(|| run::execute(run));
 
-        lock.release();
-        lease::remove_abandoned(self, plan);
+        lock.release(&report);
+        if report.failed.is_none() {
+            lease::remove_abandoned(self, plan, operation);
+        }
         Ok(report)
     }
 

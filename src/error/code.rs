@@ -44,7 +44,7 @@ error_codes! {
     VersionStep = "VERSION-STEP",
     Immutable = "IMMUTABLE",
     NotWhole = "NOT-WHOLE",
-    Rotation = "ROTATION",
+    Unfinished = "UNFINISHED",
     StorageClass = "STORAGE-CLASS",
     Volumes = "VOLUMES",
     ReleaseTaken = "RELEASE-TAKEN",

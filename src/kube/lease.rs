@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::kubectl::{call, create_any};
 use super::objects::Metadata;
+use super::operation_record::{OPERATION, OperationKind};
 use super::target::Target;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -19,6 +20,9 @@ use crate::text::mqctl;
 /// The duration of a Lease. If the holder does not renew it for so long, the holder is considered
 /// dead.
 pub const LEASE_DURATION: Duration = Duration::from_secs(45);
+
+/// How far the clocks of two computers may differ.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(75);
 
 /// The time limit of each command. No command waits for anything, and a command that hangs must not
 /// outlast the Lease.
@@ -45,6 +49,8 @@ pub struct Lease {
     pub resource_version: String,
     /// The holder is dead, or has not renewed the Lease for too long.
     pub is_expired: bool,
+    /// The operation that is half done unless the holder ends it.
+    pub operation: Option<OperationKind>,
 }
 
 #[derive(Default, Deserialize)]
@@ -72,6 +78,7 @@ impl From<LeaseObject> for Lease {
             started: annotation(STARTED),
         };
         Self {
+            operation: serde_json::from_str(&annotation(OPERATION)).ok(),
             renewed: spec.renew_time,
             duration: spec.lease_duration_seconds.map_or(LEASE_DURATION, Duration::from_secs),
             uid: metadata.uid,
@@ -113,7 +120,16 @@ impl Lease {
             uid: String::new(),
             resource_version: String::new(),
             is_expired: false,
+            operation: None,
         }
+    }
+
+    /// Whether the holder of a recorded operation has stopped renewing the Lease. This trusts the
+    /// clock of another computer, so it is for reports only, and never permits a takeover.
+    pub(crate) fn is_stale(&self, now: jiff::Timestamp) -> bool {
+        let Ok(renewed) = self.renewed.parse::<jiff::Timestamp>() else { return false };
+        let age = Duration::try_from(now.duration_since(renewed)).unwrap_or_default();
+        self.operation.is_some() && age > self.duration.saturating_add(CLOCK_TOLERANCE)
     }
 
     pub fn manifest(&self, target: &Target, name: &str) -> Value {
@@ -135,6 +151,9 @@ impl Lease {
             },
         });
 
+        if let Some(operation) = &self.operation {
+            object["metadata"]["annotations"][OPERATION] = json!(operation).to_string().into();
+        }
         if !self.resource_version.is_empty() {
             object["metadata"]["resourceVersion"] = self.resource_version.as_str().into();
         }
@@ -224,6 +243,7 @@ mod tests {
         let mut lease =
             Lease::new("ci@runner-1 pid 77 credentials rotate".to_owned(), process, time);
         lease.resource_version = "12".to_owned();
+        lease.operation = Some(OperationKind::Scale(5));
         let target = Target {
             namespace: "mq".into(),
             release: "q".into(),

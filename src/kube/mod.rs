@@ -8,6 +8,7 @@ pub mod kubectl;
 pub mod lease;
 pub mod objects;
 pub mod op;
+pub mod operation_record;
 pub mod operator;
 pub mod permissions;
 pub mod rebuild_note;

@@ -292,8 +292,11 @@ fn scale(cluster: &Cluster, name: &str, replicas: usize) -> Reply {
 fn delete(cluster: &Cluster, words: &[&str]) -> Reply {
     for (kind, name) in words.iter().filter_map(|word| word.split_once('/')) {
         let file = format!("{kind}.{name}");
+        let is_shut_down = cluster.files("statefulset.").is_empty()
+            && cluster.text(&file).is_some_and(|object| object.contains("mqctl/stopping"));
         cluster.remove(&file);
         match kind {
+            "pod" if is_shut_down => {}
             "configmap" if name.ends_with("-hold") => cluster.start_all_brokers(),
             "pod" if !name.contains("-mqctl-reader-") => replace_pod(cluster, name),
             _ => {}

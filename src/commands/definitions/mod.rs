@@ -8,11 +8,11 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::deploy::preconditions::require_ready_pod;
-use super::rebuild;
 use crate::context::Context;
 use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::definitions::{
@@ -22,7 +22,7 @@ use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
 use crate::release::observe::{StateQuery, fetch_state, require_permissions};
 use crate::release::permissions::IMPORT_PERMISSIONS;
-use crate::release::state::ClusterState;
+use crate::release::state::{ClusterState, Unfinished};
 use crate::system::secret::SecretStore;
 use crate::system::units::named;
 use crate::text::{Text, mqctl};
@@ -138,8 +138,9 @@ fn export(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
 
     context.require_tools()?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
-    if args.file.is_none() {
-        rebuild::planner::require_finished(profile, &state)?;
+    // The new cluster of a rebuild may lack its definitions, and must not replace the last backup.
+    if args.file.is_none() && state.rebuild().is_some() {
+        return Err(Unfinished::new(OperationKind::Rebuild, &state, profile).refusal().into());
     }
     let pod = require_ready_pod(profile, &state)?;
 

@@ -192,7 +192,7 @@ fn are_all_running(run: &Execution<'_>, pod: &str) -> Result<bool> {
 fn retry_in_plan(run: &Execution<'_>, attempt: &mut dyn FnMut() -> Result<()>) -> Result<()> {
     let mut lease = Ok(());
     retry(run.context, run.plan.timeout, &|text| run.progress.message(text), &mut || {
-        lease = run.lock.require_held();
+        lease = run.lock.require_held(run);
         if lease.is_ok() { attempt() } else { Ok(()) }
     })?;
     lease

@@ -17,7 +17,6 @@ use crate::commands::credentials::certificate;
 use crate::commands::definitions::export_first;
 use crate::commands::definitions::pending::PendingDefinitions;
 use crate::commands::expose::open_users;
-use crate::commands::rebuild;
 use crate::context::Context;
 use crate::engine::{Impact, Plan, lease};
 use crate::error::exit_code::ExitCode;
@@ -164,7 +163,6 @@ pub(crate) fn prepare_for(
 ) -> Result<PreparedPlan> {
     let profile = &release.profile;
     let mut state = read_to_change(context, release, operation.is_none(), opt_ins)?;
-    rebuild::planner::require_finished(profile, &state)?;
     state.users = users::fetch(&context.tools, release, &state)?;
 
     // Helm must be able to work on the release, and an earlier version step must have ended.
@@ -321,6 +319,7 @@ pub(crate) fn read_to_change(
         lease::fetch_when_free(context, &query, fetch_state)?
     };
     fetch_recovery_note(&context.tools, &query, &mut state)?;
+    lease::require_allowed(context, profile, &state)?;
     observe::fetch_former_claims(&context.tools, release, &mut state)?;
 
     require_can_change(&state, &release.target)?;

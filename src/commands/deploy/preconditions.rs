@@ -27,7 +27,6 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     let ReleaseChange { release, state, .. } = *change;
     let profile = &release.profile;
 
-    refuse(unfinished_recovery(profile, state))?;
     require_started(profile, state)?;
     refuse(being_deleted(change))?;
     refuse(not_installed(change))?;
@@ -367,18 +366,6 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     Some(refusal(ErrorCode::NotWhole, &message).hint(mqctl!["status", release.profile.name]))
 }
 
-/// Refuses a change while an interrupted recovery is unfinished. The change would start brokers
-/// that are held back, and undo settings that the recovery has to restore step by step.
-pub(crate) fn unfinished_recovery(profile: &Profile, state: &ClusterState) -> Option<Failure> {
-    let strategy = state.recovery()?;
-
-    let message = format!("a recovery ({strategy}) of `{}` was interrupted", profile.release);
-    let finish = mqctl!["recover", profile.name].comment("finishes it");
-    let abandon = mqctl!["recover", profile.name, "--abandon"]
-        .comment("cancels it, if brokers cannot start with the old profile");
-    Some(refusal(ErrorCode::Recovery, &message).hint(finish).hint(abandon))
-}
-
 /// Refuses a command that keeps the volumes if Kubernetes would delete them: `events` are fields of
 /// the StatefulSet's `persistentVolumeClaimRetentionPolicy`, `whenScaled` and `whenDeleted`.
 pub(crate) fn deletes_volumes(
@@ -421,8 +408,8 @@ pub(crate) fn require_brokers(profile: &Profile, state: &ClusterState) -> Result
         return Ok(());
     }
 
-    if let Some(failure) = unfinished_recovery(profile, state) {
-        return Err(failure);
+    if let Some(unfinished) = state.unfinished(profile) {
+        return Err(unfinished.refusal());
     }
     let message = format!("`{}` has zero replicas, so no broker runs", profile.release);
     Err(scaled_to_zero(profile, state, &message))
@@ -433,7 +420,7 @@ fn scaled_to_zero(profile: &Profile, state: &ClusterState, message: &str) -> Fai
         .hint(state.start_command(profile).comment("then the same command again"))
 }
 
-/// Returns the StatefulSet of a release that is installed, not stopped, and not in a recovery.
+/// Returns the StatefulSet of a release that is installed and not stopped.
 ///
 /// # Errors
 /// The command to run first: exit 78, nothing changed.
@@ -445,14 +432,16 @@ pub(crate) fn require_running_set<'a>(
     require_installed(release, state)
 }
 
-/// Returns the StatefulSet, unless a recovery is unfinished.
+/// Returns the StatefulSet, or the error that says why it is missing.
 pub(crate) fn require_installed<'a>(
     release: &Release,
     state: &'a ClusterState,
 ) -> Result<&'a BrokerSet, Failure> {
     let Release { profile, target, .. } = release;
-    if let Some(failure) = unfinished_recovery(profile, state) {
-        return Err(failure);
+    if let Some(unfinished) = state.unfinished(profile)
+        && state.stateful_set.is_none()
+    {
+        return Err(unfinished.refusal());
     }
 
     state.stateful_set.as_ref().ok_or_else(|| {

@@ -50,7 +50,8 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 
     let (mut state, mut failed) = query.read_objects(get, probes)?;
     if let Some(lease) = &mut state.lease {
-        lease.is_expired = context.tools.remember("leaseIsExpired", lease.is_expired);
+        let is_expired = lease.is_expired || lease.is_stale(context.now());
+        lease.is_expired = context.tools.remember("leaseIsExpired", is_expired);
     }
     failed.extend(read_helm_release(context, release, helm, &mut state));
     silent_nodes::mark(&mut state.pods, &names.pods, probes);

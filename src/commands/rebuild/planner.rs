@@ -10,14 +10,12 @@ use std::path::PathBuf;
 
 use crate::commands::definitions::import;
 use crate::commands::definitions::tasks::CompareDefinitions;
-use crate::commands::deploy::preconditions::refusal;
 use crate::commands::deploy::steps::{read_back, upgrade};
 use crate::commands::lifecycle::delete;
 use crate::commands::recover::queues::check::WaitForQueueLeaders;
 use crate::engine::lost_messages::LostMessages;
 use crate::engine::{Plan, Step, create_secret, health, operator};
 use crate::error::Failure;
-use crate::error::code::ErrorCode;
 use crate::helm;
 use crate::kube::annotations::BOOTED_TAG;
 use crate::kube::objects::Kind;
@@ -262,16 +260,4 @@ pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Re
         return Err(delete::planner::not_adopted(profile));
     }
     delete::planner::require_own_release(profile, state)
-}
-
-/// Refuses an installation, an upgrade or a backup during a rebuild, because the cluster may lack
-/// its definitions.
-pub(crate) fn require_finished(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
-    let Profile { name, release, .. } = profile;
-    if state.rebuild().is_none() {
-        return Ok(());
-    }
-    Err(refusal(ErrorCode::Recovery, &format!("a rebuild of `{release}` was interrupted"))
-        .hint(mqctl!["rebuild", name].comment("finishes it"))
-        .hint(mqctl!["rebuild", name, "--abandon"].comment("cancels it")))
 }

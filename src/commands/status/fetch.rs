@@ -131,11 +131,15 @@ fn from_replies<'a>(
         }
     }
 
+    if let Some(lease) = &mut state.lease {
+        lease.is_expired |= lease.is_stale(context.now());
+    }
+
     // Only a release that is not running needs further reads.
     if let Err(error) = fetch_recovery_note(&context.tools, &query, &mut state) {
         failed.push(FailedRead::from_error("kubectl get configmap", error));
     }
-    let scaled_to_zero = fetch_scaled_to_zero(context, target, &state)?;
+    let scaled_to_zero = fetch_scaled_to_zero(context, release, &state)?;
     fetch_boot_phases(context, &state.reachable(target), &mut state.pods)?;
 
     let mut queues = Queues::from_answers(&answers, &state.expected_pods(names));
@@ -185,19 +189,20 @@ fn silent_broker(pod: &BrokerPod, reply: &CommandOutput) -> Option<FailedRead> {
     }
 }
 
-/// Fetches who scaled the release to zero. A recovery does that too, but it has its own line on the
+/// Fetches who scaled the release to zero. An operation that is half done has its own line on the
 /// page.
 fn fetch_scaled_to_zero(
     context: &Context,
-    target: &Target,
+    release: &Release,
     state: &ClusterState,
 ) -> Result<Option<ScaledToZero>> {
     let is_zero = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
-    if !is_zero || state.recovery().is_some() {
+    if !is_zero || state.recovery().is_some() || state.unfinished(&release.profile).is_some() {
         return Ok(None);
     }
 
-    let reply = context.tools.run(&kubectl::get_with_managers(target), &SecretStore::default())?;
+    let reply =
+        context.tools.run(&kubectl::get_with_managers(&release.target), &SecretStore::default())?;
     Ok(kubectl::items(&reply).first().and_then(ScaledToZero::read))
 }
 

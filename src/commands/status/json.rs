@@ -7,7 +7,7 @@ use crate::error::code::ErrorCode;
 use crate::kube::objects::Service;
 use crate::release::drift;
 use crate::release::external_service::ExternalAddress;
-use crate::release::state::ScaledToZero;
+use crate::release::state::{ScaledToZero, Unfinished};
 
 impl StatusReport<'_> {
     pub(super) fn to_json(&self) -> Value {
@@ -35,6 +35,7 @@ impl StatusReport<'_> {
             "exposed": self.external_service().map(|service| self.service_json(service)),
             "exposedByChart": exposed_by_chart,
             "lockedBy": locked_by,
+            "unfinished": state.unfinished(&self.release.profile).as_ref().map(Unfinished::to_json),
             "recovery": state.recovery(),
             "rebuildInterrupted": state.rebuild().is_some(),
             "lastBackup": self.last_backup.to_json(),

@@ -119,10 +119,9 @@ impl StatusReport<'_> {
 
         let install = mqctl!["install", self.release.profile.name];
         let is_deployed = self.state.release.as_ref().is_some_and(HelmRelease::deployed);
-        if let Some(recovery) = self.interrupted_recovery() {
-            page.line(text!["recovery: ", recovery]);
+        if let Some(unfinished) = self.state.unfinished(&self.release.profile) {
+            page.line(unfinished.text());
         } else if is_deployed && !self.state.pods.is_empty() {
-            // An interrupted upgrade may have deleted the StatefulSet to recreate it.
             page.line(text!["the pods run without their StatefulSet: ", install]);
         } else {
             page.line(text!["install it: ", install]);
@@ -169,8 +168,8 @@ impl StatusReport<'_> {
         if let Some(holder) = self.lease_holder() {
             facts.push(fact("locked", holder));
         }
-        if let Some(recovery) = self.interrupted_recovery() {
-            facts.push(fact("recovery", recovery));
+        if let Some(unfinished) = self.state.unfinished(&self.release.profile) {
+            facts.push(fact("unfinished", unfinished.text()));
         }
         facts.extend(self.drift_facts());
         if let Some(object) = self.objects_of_removed_apis().first() {
@@ -195,22 +194,11 @@ impl StatusReport<'_> {
 
     fn stop_facts(&self) -> Vec<Fact> {
         let profile = &self.release.profile;
-        if let Some(scaled) = &self.scaled_to_zero {
-            return vec![
-                fact("brokers", scaled.to_string()),
-                fact("start them", self.state.start_command(profile)),
-            ];
-        }
-
-        let stop = self.state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref());
-        let Some(stop) = stop else { return Vec::new() };
-        let interrupted = text![
-            format!("{stop}, but only in part: "),
-            mqctl!["stop", profile.name],
-            ", or ",
-            mqctl!["start", profile.name],
-        ];
-        vec![fact("brokers", interrupted)]
+        let Some(scaled) = &self.scaled_to_zero else { return Vec::new() };
+        vec![
+            fact("brokers", scaled.to_string()),
+            fact("start them", self.state.start_command(profile)),
+        ]
     }
 
     /// Describes how external clients connect, or says that the requested Service does not exist
@@ -284,17 +272,6 @@ impl StatusReport<'_> {
         } else {
             format!("by {lease}")
         })
-    }
-
-    /// Describes an interrupted recovery or rebuild, whose changes are still in place.
-    fn interrupted_recovery(&self) -> Option<Text> {
-        let name = &self.release.profile.name;
-        if self.state.rebuild().is_some() {
-            return Some(text!["a rebuild was interrupted: ", mqctl!["rebuild", name]]);
-        }
-
-        let strategy = self.state.recovery()?;
-        Some(text![strategy, " was interrupted: ", mqctl!["recover", name]])
     }
 }
 

@@ -3,6 +3,8 @@
 //! after a failure. To detect an expired Lease, mqctl uses only its own clock, because the clocks
 //! of other computers may differ. If a plan requires that another release does not change, mqctl
 //! acquires the Lease of that release first and holds it for the same time.
+//!
+//! The Lease also has the record of the operation in progress. It stays if that is left half done.
 
 use std::time::{Duration, Instant};
 
@@ -12,11 +14,12 @@ use super::Plan;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::kube::lease::{self, Lease};
+use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
 use crate::profile::{Profile, Release};
-use crate::release::observe::StateQuery;
-use crate::release::state::{Baseline, ClusterState};
+use crate::release::observe::{StateQuery, fetch_recovery_note};
+use crate::release::state::{Baseline, ClusterState, Unfinished};
 use crate::system::clock::interruptible_sleep;
 use crate::system::machine;
 use crate::system::process::CommandRunner;
@@ -39,6 +42,10 @@ pub struct LeaseRequest {
     pub from: Option<Lease>,
     /// The state for which the plan was made. It must be the same after the Lease is acquired.
     pub baseline: Baseline,
+    /// The operation that an earlier process has left half done.
+    pub unfinished: Option<Unfinished>,
+    /// That operation, if only the Lease tells of it.
+    pub record: Option<OperationKind>,
     /// The Lease of a second release that must not change meanwhile.
     pub additional: Option<Box<AdditionalLease>>,
 }
@@ -59,8 +66,17 @@ impl LeaseRequest {
             profile: profile.name.clone(),
             from: state.lease.clone().filter(|lease| lease.is_expired),
             baseline: state.baseline.clone(),
+            unfinished: state.unfinished(profile),
+            record: state.recorded_operation(),
             additional: None,
         }
+    }
+
+    /// The record that must still exist after `operation` has succeeded. A recovery only starts
+    /// brokers, and finishes no other operation.
+    pub(super) fn record_after(&self, operation: Option<&OperationKind>) -> Option<&OperationKind> {
+        let is_beside = matches!(operation, None | Some(OperationKind::Recover));
+        self.record.as_ref().filter(|_| is_beside)
     }
 }
 
@@ -70,9 +86,40 @@ impl LeaseRequest {
 /// `--dry-run`, it never waits.
 ///
 /// # Errors
-/// The other process is alive (exit 75), and nothing was changed. Errors of `observe` are returned,
-/// too.
+/// The other process is alive (exit 75), and nothing was changed. Errors of `observe` and of
+/// `require_allowed` are returned, too.
 pub(crate) fn fetch_when_free(
+    context: &Context,
+    query: &StateQuery<'_>,
+    observe: impl Fn(&CommandRunner, &StateQuery<'_>) -> Result<ClusterState>,
+) -> Result<ClusterState> {
+    let mut state = fetch_after_holder(context, query, observe)?;
+    if state.release.is_some() {
+        fetch_recovery_note(&context.tools, query, &mut state)?;
+    }
+
+    require_allowed(context, &query.release.profile, &state)?;
+    Ok(state)
+}
+
+/// Refuses the operation of this command while another one is half done that does not allow it.
+///
+/// # Errors
+/// The operation that is half done, and how to finish or abandon it: exit 78, nothing changed.
+pub(crate) fn require_allowed(
+    context: &Context,
+    profile: &Profile,
+    state: &ClusterState,
+) -> Result<(), Failure> {
+    match (state.unfinished(profile), &context.operation) {
+        (Some(unfinished), Some(next)) if !unfinished.kind.allows(next) => {
+            Err(unfinished.refusal())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn fetch_after_holder(
     context: &Context,
     query: &StateQuery<'_>,
     observe: impl Fn(&CommandRunner, &StateQuery<'_>) -> Result<ClusterState>,
@@ -121,17 +168,33 @@ fn wait_for_holder(context: &Context, release: &Release, seen: &Lease) -> Result
     Ok(Some(seen.resource_version.clone()))
 }
 
-/// Removes the Lease of a dead process if the plan changes nothing. Otherwise the plan takes the
-/// Lease over.
-pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
-    let Some(LeaseRequest { from: Some(previous), .. }) = &plan.lease else { return };
-    if plan.changes() || !previous.is_expired {
-        return;
-    }
+/// Removes the Leases of a dead process if the plan changes nothing, unless they record an operation
+/// that stays half done. Otherwise the plan takes them over.
+pub(crate) fn remove_abandoned(context: &Context, plan: &Plan, operation: Option<&OperationKind>) {
+    let Some(own) = plan.lease.as_ref().filter(|_| !plan.changes()) else { return };
+    let additional = own.additional.iter().map(|other| (&other.target, &other.lease, &other.claim));
 
-    let call = lease::remove(&plan.target, &plan.names.lease, previous);
-    if context.tools.run(&call, &SecretStore::default()).is_ok_and(|reply| reply.success()) {
-        output::print_status(format!("removed the lock of {previous}: that process has ended"));
+    for (target, name, request) in additional.chain([(&plan.target, &plan.names.lease, own)]) {
+        let Some(previous) = &request.from else { continue };
+        if !previous.is_expired || request.record_after(operation).is_some() {
+            continue;
+        }
+
+        let call = lease::remove(target, name, previous);
+        if context.tools.run(&call, &SecretStore::default()).is_ok_and(|reply| reply.success()) {
+            output::print_status(format!("removed the lock of {previous}: that process has ended"));
+        }
+    }
+}
+
+/// Warns of the operation that stays half done beside the plan of this command.
+pub(crate) fn warn_of_unfinished(context: &Context, plan: &Plan) {
+    let operation = context.operation.as_ref();
+    if let Some(request) = &plan.lease
+        && let Some(unfinished) = &request.unfinished
+        && (operation.is_none() || request.record_after(operation).is_some())
+    {
+        output::print_warning(unfinished.text());
     }
 }
 

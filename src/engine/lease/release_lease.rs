@@ -9,11 +9,13 @@ use zeroize::Zeroizing;
 
 use super::{LeaseRequest, fetch_lease};
 use crate::context::Context;
-use crate::engine::Plan;
-use crate::engine::execution::CONTINUE;
+use crate::engine::execution::{CONTINUE, Execution};
+use crate::engine::report::ExecutionReport;
+use crate::engine::{Plan, wait};
 use crate::error::code::ErrorCode;
-use crate::error::{ErrorKind, Failure};
+use crate::error::{ErrorKind, Failure, kind_of};
 use crate::kube::lease::{self, LEASE_DURATION, Lease};
+use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
 use crate::system::machine;
@@ -45,6 +47,8 @@ pub(crate) struct ReleaseLease<'a> {
     name: &'a str,
     /// The Lease to acquire; `None` if the plan needs none.
     request: Option<&'a LeaseRequest>,
+    /// The operation that the plan runs.
+    operation: Option<&'a OperationKind>,
     state: Mutex<LeaseState>,
     /// The Lease of a second release that must not change meanwhile.
     additional: Option<Box<Self>>,
@@ -64,7 +68,11 @@ enum LeaseState {
 }
 
 impl<'a> ReleaseLease<'a> {
-    pub(crate) fn new(context: &'a Context, plan: &'a Plan) -> Self {
+    pub(crate) fn new(
+        context: &'a Context,
+        plan: &'a Plan,
+        operation: Option<&'a OperationKind>,
+    ) -> Self {
         let request = plan.lease_request();
         let additional =
             request.and_then(|request| request.additional.as_ref()).map(|other| Self {
@@ -73,6 +81,7 @@ impl<'a> ReleaseLease<'a> {
                 target: &other.target,
                 name: &other.lease,
                 request: Some(&other.claim),
+                operation,
                 state: Mutex::new(LeaseState::NotAcquired),
                 additional: None,
             });
@@ -83,6 +92,7 @@ impl<'a> ReleaseLease<'a> {
             target: &plan.target,
             name: &plan.names.lease,
             request,
+            operation,
             state: Mutex::new(LeaseState::NotAcquired),
             additional: additional.map(Box::new),
         }
@@ -99,7 +109,7 @@ impl<'a> ReleaseLease<'a> {
             return self.acquire_own(self.plan.creates_secret_first());
         };
         additional.acquire_own(false)?;
-        self.acquire_own(self.plan.creates_secret_first()).inspect_err(|_| additional.release())
+        self.acquire_own(self.plan.creates_secret_first()).inspect_err(|_| additional.remove())
     }
 
     fn acquire_own(&self, is_created_by_step: bool) -> Result<()> {
@@ -236,18 +246,22 @@ impl<'a> ReleaseLease<'a> {
     /// change the release.
     ///
     /// # Errors
-    /// The Lease was removed by `mqctl unlock`, taken over, or not renewed for too long (exit 75).
-    pub(crate) fn require_held(&self) -> Result<()> {
-        self.both().try_for_each(Self::require_own_held)
+    /// The Lease was removed by `mqctl unlock` or taken over (exit 75), or the API server does not
+    /// answer within the time limit of the plan (exit 69).
+    pub(crate) fn require_held(&self, run: &Execution<'_>) -> Result<()> {
+        self.both().try_for_each(|lease| lease.require_own_held(run))
     }
 
-    fn require_own_held(&self) -> Result<()> {
-        // After a sleep of the computer, only the API server knows whether another process has
-        // taken the Lease.
+    fn require_own_held(&self, run: &Execution<'_>) -> Result<()> {
+        // After a sleep of the computer or an outage of the API server, only the API server knows
+        // whether another process has taken the Lease.
         if self.is_in_doubt() {
-            self.renew();
+            wait::poll(run, self.plan.timeout, || {
+                self.renew();
+                Ok((!self.is_in_doubt()).then_some(true))
+            })?;
         }
-        if !self.is_in_doubt() {
+        if !self.state.lock().is_ok_and(|state| matches!(*state, LeaseState::Lost)) {
             return Ok(());
         }
 
@@ -265,17 +279,37 @@ impl<'a> ReleaseLease<'a> {
 
     fn is_in_doubt(&self) -> bool {
         self.state.lock().is_ok_and(|state| match &*state {
-            LeaseState::NotAcquired => false,
+            LeaseState::NotAcquired | LeaseState::Lost => false,
             LeaseState::Held { written, .. } => {
                 self.context.now().duration_since(*written).unsigned_abs() > LEASE_DURATION
             }
-            LeaseState::Lost => true,
         })
     }
 
-    /// Deletes the Lease if this process still holds it.
-    pub(crate) fn release(&self) {
-        self.both().for_each(Self::remove);
+    /// Deletes the Lease if this process still holds it, unless it records an operation that is
+    /// left half done. The next command then takes it over, as from a killed process.
+    pub(crate) fn release(&self, report: &ExecutionReport) {
+        self.both().filter(|lease| !lease.is_left_half_done(report)).for_each(Self::remove);
+    }
+
+    fn is_left_half_done(&self, report: &ExecutionReport) -> bool {
+        let (Some(request), Some(record)) = (self.request, self.record()) else { return false };
+        let Some((_, error)) = &report.failed else {
+            return request.record_after(self.operation).is_some();
+        };
+
+        // An upgrade that fails has a cause, and the record must not block the commands that cure
+        // it.
+        let is_interrupted =
+            matches!(kind_of(error), ErrorKind::Interrupted | ErrorKind::Unreachable);
+        let has_stopped_midway = !record.waits_for_brokers() && !report.done.is_empty();
+        request.record.is_some() || is_interrupted || has_stopped_midway
+    }
+
+    /// What the Lease records while this process holds it.
+    fn record(&self) -> Option<&OperationKind> {
+        let own = self.operation.filter(|operation| !operation.saves_data());
+        self.request?.record_after(self.operation).or(own)
     }
 
     /// Gives up the Lease before any step has run. A Lease that was taken over stays: it tells the
@@ -325,7 +359,7 @@ impl<'a> ReleaseLease<'a> {
     fn new_lease(&self) -> Lease {
         let process = machine::current_process();
         let holder = format!("{} pid {} {}", self.context.user(), process.pid, self.plan.command);
-        Lease::new(holder, process, self.now())
+        Lease { operation: self.record().cloned(), ..Lease::new(holder, process, self.now()) }
     }
 
     /// The current time in the format of the API server, so that times of a Lease can be compared

@@ -21,7 +21,7 @@ use outdated::Outdated;
 use source::{resolve, source_of};
 
 pub use rotation::UnfinishedRotation;
-pub(crate) use rotation::{interrupted_rotation, postpone_password_rotation, unfinished};
+pub(crate) use rotation::{postpone_password_rotation, require_no_rotation};
 pub(crate) use source::{SourceCheck, try_sources};
 
 mod advice;
@@ -239,9 +239,7 @@ pub(crate) fn check_against_cluster(
     outdated::require_current(profile, &credentials.secrets, state)?;
 
     if let Some(mut secret) = state.secret.take() {
-        if let Some(kind) = interrupted_rotation(&secret, &state.secret_annotations) {
-            return Err(unfinished(kind, profile));
-        }
+        require_no_rotation(state, profile)?;
         require_same_secrets(&credentials, &secret, profile)?;
 
         // The brokers do not have this password yet. They get it after they have booted.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::source::source_of;
-use super::{adopt_command, interrupted_rotation, join};
+use super::{adopt_command, join};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{Profile, SecretSource};
@@ -28,9 +28,7 @@ impl Outdated {
         local: &SecretStore,
         state: &ClusterState,
     ) -> Option<Self> {
-        if let Some(secret) = &state.secret
-            && interrupted_rotation(secret, &state.secret_annotations).is_some()
-        {
+        if state.secret_annotations.rotation.is_some() {
             return None;
         }
 

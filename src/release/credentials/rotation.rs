@@ -1,12 +1,11 @@
 //! Recognizes a rotation of a secret that was interrupted.
 
-use super::{ResolvedCredentials, rotate_command};
-use crate::error::code::ErrorCode;
-use crate::error::{ErrorKind, Failure};
+use super::ResolvedCredentials;
+use crate::error::Failure;
+use crate::kube::operation_record::OperationKind;
 use crate::profile::Profile;
-use crate::release::state::{ClusterState, SecretAnnotations};
+use crate::release::state::{ClusterState, Unfinished};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
-use crate::text::text;
 
 /// How far an unfinished rotation of the password has come. The brokers may have the old or the new
 /// password.
@@ -25,34 +24,10 @@ impl UnfinishedRotation {
     }
 }
 
-/// The secret whose rotation was interrupted. Profile, Secret and brokers may each have the old or
-/// the new one.
-///
-/// If the new password is already the current one in mqctl's Secret, the rotation does not count as
-/// interrupted, because only the brokers still have to get it. It does count if pods still have the
-/// old password (`rotating`).
-pub(crate) fn interrupted_rotation(
-    cluster: &SecretStore,
-    annotations: &SecretAnnotations,
-) -> Option<SecretKind> {
-    if annotations.rotating.is_some() {
-        return Some(SecretKind::Password);
-    }
-
-    SecretKind::BOTH.into_iter().find(|kind| {
-        let current = cluster.get(*kind).map(Secret::fingerprint);
-        let next = cluster.get(kind.next()).map(Secret::fingerprint);
-        next.is_some() && next != current
-    })
-}
-
-/// The error for a command that cannot run during an interrupted rotation.
-pub(crate) fn unfinished(kind: SecretKind, profile: &Profile) -> anyhow::Error {
-    let message = format!("the rotation of the {kind} of `{}` was interrupted", profile.release);
-    Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(text!["finish it: ", rotate_command(profile, &[kind])])
-        .code(ErrorCode::Rotation)
-        .into()
+/// Refuses to use the secrets while their rotation is half done.
+pub(crate) fn require_no_rotation(state: &ClusterState, profile: &Profile) -> Result<(), Failure> {
+    let Some(secret) = state.secret_annotations.rotation else { return Ok(()) };
+    Err(Unfinished::new(OperationKind::rotation_of(secret), state, profile).refusal())
 }
 
 /// Lets a recovery run during an unfinished rotation of the password, because that rotation needs a
@@ -65,6 +40,7 @@ pub(crate) fn postpone_password_rotation(
     let rotation = UnfinishedRotation::of(secret);
     let Some(next) = secret.remove(SecretKind::NextPassword) else { return };
     state.secret_annotations.rotating = None;
+    state.secret_annotations.rotation.take_if(|kind| *kind == SecretKind::Password);
 
     if rotation == Some(UnfinishedRotation::PodsHaveNewPassword) {
         local.secrets.insert(SecretKind::NextPassword, next);

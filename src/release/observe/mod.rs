@@ -83,9 +83,8 @@ pub(crate) fn fetch_for_recovery(
     Ok(state)
 }
 
-/// Fetches the note of a recovery in progress if the StatefulSet is missing. During a recovery the
-/// StatefulSet, whose annotation names the strategy, may not exist for a while. A user without the
-/// permission to read the note sees none.
+/// Fetches mqctl's ConfigMap if the StatefulSet is missing. A recovery or an upgrade may have saved
+/// the StatefulSet there and deleted it. A user without the permission to read it sees none.
 ///
 /// # Errors
 /// An unreachable cluster, because it may hide an unfinished recovery.
@@ -94,7 +93,8 @@ pub(crate) fn fetch_recovery_note(
     query: &StateQuery<'_>,
     state: &mut ClusterState,
 ) -> Result<()> {
-    if state.stateful_set.is_none() && !state.claims.is_empty() {
+    let has_remains = !state.claims.is_empty() || !state.pods.is_empty();
+    if state.stateful_set.is_none() && has_remains && state.evidence.is_none() {
         state.evidence = if_permitted(evidence(tools, query.release))?;
     }
     Ok(())

@@ -29,6 +29,7 @@ pub use secret_annotations::{
     ROTATING_ANNOTATION, SecretAnnotations,
 };
 pub use stateful_set::BrokerSet;
+pub use unfinished::Unfinished;
 
 mod baseline;
 mod from_objects;
@@ -42,6 +43,7 @@ mod secret_annotations;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
+mod unfinished;
 pub(crate) mod volume_claim;
 
 /// Everything that a command has fetched about one release.

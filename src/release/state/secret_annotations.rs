@@ -7,6 +7,7 @@ use crate::chart::SecretField;
 use crate::kube::annotations::{BOOTED_TAG, DELETED_BROKERS, PROTECTED};
 use crate::kube::objects::SecretObject;
 use crate::kube::rebuild_note::REBUILD;
+use crate::system::secret::SecretKind;
 
 /// The annotation of mqctl's Secret with the image tag that the volumes were created for. It
 /// remains after the release is deleted.
@@ -44,6 +45,9 @@ pub struct SecretAnnotations {
     pub keys: Vec<String>,
     /// The chart's own Secrets that mqctl keeps until every pod has been replaced.
     pub outgoing: Vec<String>,
+    /// The secret whose rotation is in progress. Profile, Secret and brokers may each have the old
+    /// or the new one.
+    pub rotation: Option<SecretKind>,
     /// The uids of the pods that existed before an unfinished rotation.
     pub rotating: Option<Vec<String>>,
     /// The uids of the pods that existed before the last change of their configuration.
@@ -77,6 +81,7 @@ impl SecretAnnotations {
             booted: annotation(BOOTED_TAG),
             keys: secret.data.keys().cloned().collect(),
             outgoing: list(REPLACED_SECRETS_ANNOTATION).unwrap_or_default(),
+            rotation: rotated_secret(secret),
             rotating: list(ROTATING_ANNOTATION),
             outdated_pods: list(OUTDATED_PODS_ANNOTATION).unwrap_or_default(),
             password_copies: list(COPIES_ANNOTATION).unwrap_or_default(),
@@ -85,4 +90,17 @@ impl SecretAnnotations {
             deleted_brokers: annotation(DELETED_BROKERS).and_then(|number| number.parse().ok()),
         }
     }
+}
+
+/// If the new password is already the current one, the rotation is over, because the brokers get it
+/// at their next boot. It goes on while pods still have the old password.
+fn rotated_secret(secret: &SecretObject) -> Option<SecretKind> {
+    if secret.metadata.annotations.contains_key(ROTATING_ANNOTATION) {
+        return Some(SecretKind::Password);
+    }
+
+    SecretKind::BOTH.into_iter().find(|kind| {
+        let next = secret.data.get(kind.next().secret_key());
+        next.is_some() && next != secret.data.get(kind.secret_key())
+    })
 }

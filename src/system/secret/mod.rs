@@ -223,6 +223,14 @@ impl SecretStore {
         }
     }
 
+    /// Replaces the new secret of a rotation by a copy of the current one.
+    pub(crate) fn use_current_as_next(&mut self, kind: SecretKind) {
+        if let Some(current) = self.get(kind) {
+            let copy = Secret(current.0.clone());
+            self.insert(kind.next(), copy);
+        }
+    }
+
     /// Copies the new secret of a rotation to the current one, if the current one is missing.
     pub(crate) fn use_next_if_unset(&mut self, kind: SecretKind) {
         if self.get(kind).is_none()

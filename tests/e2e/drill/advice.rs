@@ -122,7 +122,7 @@ impl Advised {
 
 /// Prepares a command line. The consent is in the environment, so that the line stays as it was
 /// printed.
-pub(super) fn shell(world: &World, command: &str) -> std::process::Command {
+pub(crate) fn shell(world: &World, command: &str) -> std::process::Command {
     let mut shell = world.command("sh");
     shell.args(["-c", command]).env("MQCTL_YES", "true").env("MQCTL_CONFIRM", NAME);
     shell

@@ -10,7 +10,7 @@
 //!
 //! To add a fault, add a row to a file in `faults/`. The soak draws from the same rows.
 
-mod advice;
+pub(crate) mod advice;
 mod faults;
 mod ledger;
 mod release;

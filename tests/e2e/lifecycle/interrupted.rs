@@ -3,14 +3,18 @@
 
 use std::time::Duration;
 
+use serde_json::json;
+
+use crate::drill::advice::shell;
 use crate::harness::api_proxy::ApiProxy;
 use crate::harness::environment::{Helm, KHEPRI, MNESIA};
-use crate::harness::kills::STEP;
+use crate::harness::kills::{STEP, kill_after};
+use crate::harness::messages::{drain, with_messages};
 use crate::harness::outage::BOOT;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::watch::Watch;
-use crate::harness::world::World;
+use crate::harness::world::{NAME, World};
 use crate::lifecycle::killed::{INSTALL, assert_stopped, finish_install};
 
 pub(super) fn tests() -> Vec<Test> {
@@ -23,6 +27,13 @@ pub(super) fn tests() -> Vec<Test> {
             first_start,
         )
         .long(),
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("other commands after a killed recreation of the StatefulSet", killed_recreation)
+            .long()
+            .on_test_cluster("ipv4"),
+        Setup::builtin(Helm::Three, KHEPRI, 1)
+            .test("abandoned rotations, and one that outlasts the Lease", rotations)
+            .long(),
     ]
 }
 
@@ -69,4 +80,65 @@ fn install_during_an_outage(world: &mut World) {
     let ran = install.wait(STEP).expect(0).assert_stderr(&["the API server answers again"]);
     assert_eq!(ran.stderr.matches(outage).count(), 1, "{}", ran.summary());
     world.kubeconfig = None;
+}
+
+/// Runs the command that `status` prints for abandoning the operation that is half done.
+fn abandon(world: &World) {
+    let status = world.mqctl(&["status", NAME, "-o", "json"]).expect(1).json();
+    let command = status["unfinished"]["abandon"].as_str().expect("a way back");
+    World::run(&mut shell(world, command)).expect(0);
+}
+
+fn killed_recreation(world: &mut World) {
+    world.link_mqctl();
+    let password = with_messages(world);
+    let pods = world.namespace.pods();
+    let kill = |world: &mut World, size: &str| {
+        world.set_field("/storage/size", json!(size));
+        let recreate = ["upgrade", NAME, "--recreate-statefulset", "--yes"];
+        kill_after(world, &recreate, "deleted without its pods");
+        world.mqctl(&["stop", NAME, "--yes"]).expect(78).assert_stderr(&["the recreation of"]);
+    };
+
+    kill(world, "2Gi");
+    abandon(world);
+    world.mqctl(&["status", NAME]).expect(0);
+
+    kill(world, "3Gi");
+    world.mqctl(&INSTALL).expect(0);
+    assert_eq!(world.namespace.pods(), pods, "no pod was restarted");
+
+    kill(world, "4Gi");
+    world.delete();
+    assert_eq!(world.namespace.names("pods"), [""; 0]);
+    world.mqctl(&INSTALL).expect(0);
+    world.assert_healthy();
+    drain(world, &password);
+}
+
+fn rotations(world: &mut World) {
+    const COOKIE: [&str; 5] = ["credentials", "rotate", NAME, "--cookie", "--yes"];
+    world.link_mqctl();
+    let password = with_messages(world);
+    let before = world.credentials().agree();
+
+    kill_after(world, &["credentials", "rotate", NAME, "--yes"], "stored in the Secret");
+    abandon(world);
+    kill_after(world, &COOKIE, "mq-0 stopped");
+    abandon(world);
+    assert_eq!(world.credentials().agree(), before);
+    world.assert_healthy();
+
+    // The outage begins while the broker stops, and is longer than the duration of the Lease.
+    let proxy = ApiProxy::open(&world.namespace, &world.root());
+    world.kubeconfig = Some(proxy.kubeconfig.clone());
+    let mut rotate = world.start(&COOKIE);
+    rotate.wait_for_stderr("mq-0 stopping", STEP);
+    proxy.shut_for(Duration::from_secs(50));
+    rotate.wait(STEP).expect(0).assert_stderr(&["the API server answers again"]);
+    world.kubeconfig = None;
+
+    assert_ne!(world.credentials().agree(), before);
+    world.assert_healthy();
+    drain(world, &password);
 }

@@ -26,7 +26,7 @@ fn lists_all_codes() {
     VERSION-STEP      the existing volumes do not allow this change of the RabbitMQ version
     IMMUTABLE         the change affects an immutable field of the StatefulSet
     NOT-WHOLE         a broker is missing or has an alarm, so mqctl does not restart others
-    ROTATION          a change of the password or Erlang cookie was interrupted
+    UNFINISHED        an operation was interrupted and is half done
     STORAGE-CLASS     the cluster has no StorageClass of this name
     VOLUMES           the existing volumes differ from the profile in size or class
     RELEASE-TAKEN     a Helm release of this name exists, but uses another chart
@@ -210,7 +210,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             return Some(upgrade::changed(&upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL));
         }
         ErrorCode::NotWhole => return Some(with_an_alarm(&upgrade::more_memory())),
-        ErrorCode::Rotation => {
+        ErrorCode::Unfinished => {
             let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
             let unfinished =
                 secret.replace("\"password\"", "\"next-password\":\"bmV3\",\"password\"");

@@ -273,8 +273,9 @@ fn rejects_adoption_without_evidence() {
     assert_snapshot!(refused(&cut_short, &ADOPT), @"
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the rotation of the Erlang cookie of `prodmq` was interrupted; nothing was changed
-    hint: finish it: mqctl credentials rotate prodmq --cookie
-    see: mqctl explain ROTATION
+    hint: mqctl credentials rotate prodmq --cookie   # finishes it
+    hint: mqctl credentials rotate prodmq --cookie --abandon   # abandons it
+    see: mqctl explain UNFINISHED
     ");
 }
 

@@ -232,7 +232,7 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
         world.run_with_children(&ROTATE);
         world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
         let refused = world.run(&["install", "prodmq", "--yes"]).assert_exit(78);
-        assert!(refused.stderr.contains("finish it: mqctl credentials rotate prodmq"), "{refused}");
+        assert!(refused.stderr.contains("rotate prodmq   # finishes it"), "{refused}");
         let run = world.run(&ROTATE).assert_exit(0);
         assert!(
             run.stdout.contains("the brokers get it when they start: mqctl install prodmq"),

@@ -24,6 +24,7 @@ pub fn given(state: &str) -> World {
         "a full shutdown" => recover::deadlock(),
         "a tie after a full shutdown" => recover::trap(),
         "queues that do not run" => recover::queues::given("stopped-processes"),
+        "an interrupted rotation" => interrupted_rotation(),
         "lost credentials" => credentials::adopt::forgotten(PASSWORD),
         "a release of Helm alone" => installed_by_helm(),
         "a release of another chart" => migrate::leaving(),
@@ -58,6 +59,13 @@ pub fn running() -> World {
             "2026-01-01T00:00:00.000000000Z Server startup complete\n",
         );
     }
+    world
+}
+
+fn interrupted_rotation() -> World {
+    let world = World::installed();
+    let rotate = ["credentials", "rotate", "prodmq", "--yes"];
+    world.run_killed("kill/after", "kubectl * exec *change_password*", &rotate);
     world
 }
 

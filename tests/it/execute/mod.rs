@@ -8,4 +8,5 @@ mod outdated;
 mod planned_calls;
 mod protection;
 mod same_cluster;
+mod unfinished;
 mod waits;

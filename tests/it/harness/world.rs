@@ -83,6 +83,14 @@ impl World {
         world
     }
 
+    /// Creates an environment with the same cluster, files and rules.
+    pub fn copy(&self) -> Self {
+        let copy = Self { root: tempfile::tempdir().unwrap() };
+        let mut cp = Command::new("cp");
+        assert!(cp.arg("-a").arg(self.path(".")).arg(copy.path("")).status().unwrap().success());
+        copy
+    }
+
     /// Returns the digest in the annotation of the release.
     pub fn digest(&self) -> String {
         let profile = mqctl::profile::load(&self.path("work/profiles/prodmq.yaml")).unwrap();
@@ -293,7 +301,8 @@ impl World {
         let text =
             String::from_utf8_lossy(bytes).replace(&*self.root.path().to_string_lossy(), "~");
         let text = without_check_counts(&text.replace(&*CHART_DIGEST, "CHART"));
-        let normalize = |line| without_date(&without_varying_fields(&without_time(line)));
+        let normalize =
+            |line| without_date(&without_varying_fields(&without_operation(&without_time(line))));
         let lines: Vec<String> = text.split('\n').map(normalize).collect();
         lines.join("\n")
     }
@@ -309,6 +318,14 @@ const VARYING_FIELDS: [(&str, &str); 7] = [
     ("acquireTime", "NOW"),
     ("renewTime", "NOW"),
 ];
+
+/// Removes the record from a Lease, so that the Leases of all commands look alike.
+fn without_operation(line: &str) -> String {
+    match (line.find(r#""mqctl/operation":"#), line.find(r#""mqctl/pid":"#)) {
+        (Some(start), Some(end)) => format!("{}{}", &line[..start], &line[end..]),
+        _ => line.to_owned(),
+    }
+}
 
 fn without_varying_fields(line: &str) -> String {
     VARYING_FIELDS.iter().fold(line.to_owned(), |line, (key, word)| {

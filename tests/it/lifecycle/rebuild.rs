@@ -160,11 +160,11 @@ fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     let world = running();
     world.run_killed("kill/after", "helm upgrade*", &REBUILD);
     let status = world.run(&["status", "prodmq"]).assert_exit(1);
-    assert!(status.stdout.contains("a rebuild was interrupted: mqctl rebuild prodmq"));
+    assert!(status.stdout.contains("was interrupted; finish it: mqctl rebuild prodmq"));
     let doctor = world.run(&["doctor", "prodmq"]).assert_exit(4).stdout;
-    assert!(doctor.contains("a rebuild has not finished"), "{doctor}");
+    assert!(doctor.contains("a rebuild of `prodmq` was interrupted"), "{doctor}");
     assert!(
-        doctor.contains("risk:  the messages on old volumes are lost")
+        doctor.contains("risk:  finishing it deletes the old volumes")
             && doctor.contains("--abandon"),
         "{doctor}"
     );

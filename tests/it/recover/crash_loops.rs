@@ -149,7 +149,7 @@ fn cancels_a_recovery_that_cannot_be_completed() {
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::without_image()));
     let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
     assert!(
-        refused.stderr.contains("hint: mqctl recover prodmq --abandon   # cancels it"),
+        refused.stderr.contains("hint: mqctl recover prodmq --abandon   # abandons it"),
         "{refused}"
     );
     // prodmq-0, which was held back, starts with the others now.

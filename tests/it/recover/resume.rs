@@ -108,16 +108,13 @@ fn other_commands_refer_to_recover_without_a_statefulset() {
     );
     assert!(!doctor.stdout.contains("mqctl install"), "{doctor}");
     let status = world.run(&["status", "prodmq"]);
-    assert!(
-        status.stdout.contains("recovery: together was interrupted: mqctl recover prodmq"),
-        "{status}"
-    );
+    assert!(status.stdout.contains("was interrupted; finish it: mqctl recover prodmq"), "{status}");
     let install = world.run(&["install", "prodmq"]).assert_exit(78);
     install.assert_unchanged();
     assert_snapshot!(install.stderr, @"
     error: a recovery (together) of `prodmq` was interrupted; nothing was changed
     hint: mqctl recover prodmq   # finishes it
-    hint: mqctl recover prodmq --abandon   # cancels it, if brokers cannot start with the old profile
+    hint: mqctl recover prodmq --abandon   # abandons it
     see: mqctl explain RECOVERY
     ");
     assert_eq!(world.run(&["plan", "prodmq"]).assert_exit(78).stderr, install.stderr);

@@ -118,6 +118,7 @@ fn prints_the_status_as_json() {
         "namespace": "rabbitmq",
         "release": "prodmq"
       },
+      "unfinished": null,
       "verdict": "healthy",
       "volumes": [
         {

@@ -208,16 +208,13 @@ fn clears_an_interrupted_helm_upgrade() {
     let world = cut_short();
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = world.run(&["unlock", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["delete"], "{run}");
+    assert_eq!(run.changing_verbs(), ["delete", "apply", "apply"], "{run}");
 }
 
 #[test]
 fn install_completes_an_interrupted_recreation() {
     let page = cut_short().run(&["status", "prodmq"]).assert_exit(1).stdout;
-    assert!(
-        page.contains("the pods run without their StatefulSet: mqctl install prodmq"),
-        "{page}"
-    );
+    assert!(page.contains("finish it: mqctl upgrade prodmq --recreate-statefulset"), "{page}");
     let run = cut_short().run(&["install", "prodmq", "--yes"]).assert_exit(0);
     assert!(run.changing_verbs().contains(&"upgrade"), "{run}");
 }

@@ -176,7 +176,7 @@ impl AdoptionRequest<'_> {
         local: &ResolvedCredentials,
         has_others: bool,
     ) -> Result<()> {
-        let Some(secret) = &state.secret else {
+        if state.secret.is_none() {
             if has_others || state.has_existing_data() {
                 return Ok(());
             }
@@ -186,16 +186,15 @@ impl AdoptionRequest<'_> {
             );
             let hint = mqctl!["install", self.release.profile.name];
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
-        };
+        }
 
         // `--new-password` finishes the interrupted rotation with the same new password.
         let can_finish = self.new_password
             && !matches!(local.origin(SecretKind::Password), CredentialOrigin::Profile(_));
-        match credentials::interrupted_rotation(secret, &state.secret_annotations) {
-            None => Ok(()),
-            Some(SecretKind::Password) if can_finish => Ok(()),
-            Some(kind) => Err(credentials::unfinished(kind, &self.release.profile)),
+        if can_finish && state.secret_annotations.rotation == Some(SecretKind::Password) {
+            return Ok(());
         }
+        Ok(credentials::require_no_rotation(state, &self.release.profile)?)
     }
 }
 

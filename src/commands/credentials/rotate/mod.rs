@@ -1,4 +1,4 @@
-//! `mqctl credentials rotate NAME [--cookie | --certificate]`
+//! `mqctl credentials rotate NAME [--cookie | --certificate] [--abandon]`
 
 use anyhow::Result;
 use clap::Args;
@@ -23,6 +23,7 @@ use planner::{RotationInput, probe_login, rotate};
 use probe_login::PasswordDelivery;
 use rotation::NewSecretSource;
 
+mod abandon;
 mod dependent_steps;
 pub(crate) mod dependents;
 pub mod planner;
@@ -53,6 +54,15 @@ pub struct RotateArgs {
     /// Renew the generated TLS certificate instead; needs no restart
     #[arg(long, conflicts_with = "cookie")]
     pub certificate: bool,
+    /// Cancel an interrupted change, and return to the old secret
+    #[arg(long, conflicts_with = "certificate")]
+    pub abandon: bool,
+}
+
+impl RotateArgs {
+    pub(crate) fn secret(&self) -> SecretKind {
+        if self.cookie { SecretKind::ErlangCookie } else { SecretKind::Password }
+    }
 }
 
 pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
@@ -60,8 +70,11 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
     if args.certificate {
         return certificate::renew(context, &release);
     }
+    let kind = args.secret();
+    if args.abandon {
+        return abandon::run(context, &release, kind);
+    }
     let Release { profile, target, .. } = &release;
-    let kind = if args.cookie { SecretKind::ErlangCookie } else { SecretKind::Password };
 
     // Read the secrets and the release, and check that the chart passes a new secret on.
     if kind == SecretKind::ErlangCookie {
@@ -75,6 +88,9 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
         require_password_from_secret(&release, &state)?;
     }
     require_no_secrets_as_values(profile)?;
+    if kind == SecretKind::ErlangCookie {
+        require_no_pending_password(profile, &state)?;
+    }
 
     // Choose the new secret. A resumed rotation takes none from the profile, which may still have
     // the old one.
@@ -83,13 +99,8 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
         outdated::require_current(profile, &local.secrets, &state)?;
     }
     let cluster = state.secret.take().unwrap_or_default();
-    let source = rotation::prepare(
-        &mut local,
-        cluster,
-        kind,
-        profile,
-        has_running_broker(&release, &state),
-    )?;
+    let source =
+        rotation::prepare(&mut local, cluster, kind, has_running_broker(&release, &state))?;
     require_accepted_by_chart(profile, &local)?;
 
     // Check that the brokers can take it now.
@@ -149,6 +160,18 @@ fn require_cookie_from_secret(profile: &Profile) -> Result<()> {
     let hint =
         mqctl!["credentials", "rotate", profile.name].comment("changes the password instead");
     Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into())
+}
+
+/// Refuses a new Erlang cookie while the Secret has a password that the brokers get at their next
+/// boot. The rotation would drop that mark.
+fn require_no_pending_password(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    if state.secret.as_ref().is_none_or(|secret| secret.get(SecretKind::NextPassword).is_none()) {
+        return Ok(());
+    }
+
+    let message = format!("the brokers of `{}` do not have the new password yet", profile.release);
+    let install = mqctl!["install", profile.name].comment("then the same command again");
+    Err(preconditions::refusal(ErrorCode::Unfinished, &message).hint(install))
 }
 
 /// Refuses a new password if the pods set the old one again at each start. Such a chart takes the

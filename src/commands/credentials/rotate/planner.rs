@@ -98,7 +98,7 @@ fn effect_on_pods(input: &RotationInput<'_>) -> &'static str {
 }
 
 /// Returns the steps that finish an interrupted rotation of the password while no broker runs.
-fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {
+pub(super) fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {
     let mut write =
         secret_with_both(input).write("new password; the brokers get it after they have booted");
     write.actions.insert(0, LocalChange::UseNextIfUnset(input.kind).into());
@@ -254,7 +254,7 @@ pub(super) fn finish(input: &RotationInput<'_>) -> Step {
         .write(format!("removes the old {}", input.kind))
 }
 
-fn start(input: &RotationInput<'_>) -> Step {
+pub(super) fn start(input: &RotationInput<'_>) -> Step {
     let replicas = input.release.profile.replicas;
     let detail = format!("with the new cookie, up to {}", format_duration(input.timeout));
     Step::changes("start all brokers", detail)

@@ -3,8 +3,7 @@
 use anyhow::Result;
 
 use crate::error::{ErrorKind, Failure};
-use crate::profile::Profile;
-use crate::release::credentials::{self, CredentialOrigin, ResolvedCredentials};
+use crate::release::credentials::{CredentialOrigin, ResolvedCredentials};
 use crate::system::secret::{SecretKind, SecretStore};
 
 /// Where the new secret comes from.
@@ -25,20 +24,13 @@ pub enum NewSecretSource {
 /// generated.
 ///
 /// # Errors
-/// A rotation of the other secret was interrupted, or the profile's source has no new secret.
+/// The profile's source has no new secret.
 pub(crate) fn prepare(
     local: &mut ResolvedCredentials,
     mut cluster: SecretStore,
     kind: SecretKind,
-    profile: &Profile,
     has_running_broker: bool,
 ) -> Result<NewSecretSource> {
-    let other =
-        if kind == SecretKind::Password { SecretKind::ErlangCookie } else { SecretKind::Password };
-    if cluster.get(other.next()).is_some() {
-        return Err(credentials::unfinished(other, profile));
-    }
-
     let mut source = find_source(local, &cluster, kind)?;
     if source == NewSecretSource::Resumed && kind == SecretKind::Password && !has_running_broker {
         source = NewSecretSource::NotYetApplied;

@@ -141,6 +141,7 @@ pub(super) fn locked(snapshot: &Snapshot) -> Option<Finding> {
     let lease = snapshot.cluster.lease.as_ref()?;
     // Another finding names the process already.
     if snapshot.cluster.recovery().is_some()
+        || snapshot.cluster.unfinished(&snapshot.profile).is_some()
         || snapshot.cluster.release.as_ref().is_some_and(HelmRelease::pending)
     {
         return None;

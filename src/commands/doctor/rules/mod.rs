@@ -48,6 +48,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::other_chart)),
     (Layer::Helm, Release(helm::other_owner)),
     (Layer::Helm, Release(helm::locked)),
+    (Layer::Release, Release(release::unfinished)),
     (Layer::Release, Release(release::interrupted_recovery)),
     (Layer::Release, Release(operator::not_reconciled)),
     (Layer::Release, Release(release::not_installed)),
@@ -103,6 +104,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Deletion, Broker(deletion::stuck_pod)),
     (Layer::Deletion, Broker(deletion::deleted_claim)),
     (Layer::Deletion, Release(operator::owned_claims)),
+    (Layer::Deletion, Release(release::unfinished_wait)),
     (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention])),
 ];
 

@@ -3,21 +3,18 @@
 use crate::commands::doctor::finding::{Finding, pods_do, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
+use crate::kube::operation_record::OperationKind;
 use crate::release::lint::survived;
-use crate::release::state::{PodState, ScaledToZero};
+use crate::release::state::{PodState, ScaledToZero, Unfinished};
 use crate::text::{Text, mqctl, text};
 
 /// Seconds without a new pod after which a rollout counts as stopped.
 const ROLLOUT_PAUSE: i64 = 600;
 
 /// Symptom: pods are held back or missing, or a force boot is still enabled.
-/// Cause: a recovery or a rebuild was killed before it had restored everything.
+/// Cause: a recovery was killed before it had restored everything.
 /// Source: the note of `mqctl recover` in the cluster.
 pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
-    if snapshot.cluster.rebuild().is_some() {
-        return Some(unfinished_rebuild(&snapshot.profile.name));
-    }
-
     let strategy = snapshot.cluster.recovery().or_else(|| held_back_without_recovery(snapshot))?;
     let recover = mqctl!["recover", snapshot.profile.name];
     if let Some(lease) = snapshot.active_lease() {
@@ -36,16 +33,41 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
     Some(finding)
 }
 
-fn unfinished_rebuild(name: &str) -> Finding {
-    let title = "a rebuild has not finished, so definitions may be missing";
-    let risk = format!(
-        "the messages on old volumes are lost; if these still exist, `{}` keeps them",
-        mqctl!["rebuild", name, "--abandon"]
-    );
-    Finding::error(ErrorCode::Recovery, title)
-        .evidence("mqctl's note on its Secret")
-        .fix(mqctl!["rebuild", name])
-        .risk(risk)
+/// Symptom: brokers are stopped or have other secrets, and mqctl refuses most commands.
+/// Cause: an operation was interrupted.
+/// Source: mqctl's record of the operation in progress.
+pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
+    explaining_operation(snapshot).filter(|it| it.kind != OperationKind::Recover).map(half_done)
+}
+
+/// Symptom: the brokers may run, but the last steps of a command are missing.
+/// Cause: the command was interrupted, perhaps because it waited in vain. Any problem of the
+/// brokers must be solved first, so this rule is in the last layer.
+/// Source: mqctl's record of the operation in progress.
+pub(super) fn unfinished_wait(snapshot: &Snapshot) -> Option<Finding> {
+    let unfinished = snapshot.cluster.unfinished(&snapshot.profile)?;
+    unfinished.kind.waits_for_brokers().then(|| half_done(unfinished))
+}
+
+/// The operation that is half done, if it explains why brokers or the StatefulSet are missing.
+fn explaining_operation(snapshot: &Snapshot) -> Option<Unfinished> {
+    snapshot.cluster.unfinished(&snapshot.profile).filter(|it| !it.kind.waits_for_brokers())
+}
+
+fn half_done(unfinished: Unfinished) -> Finding {
+    let Unfinished { kind, description, finish, abandon } = unfinished;
+    let fix = match abandon {
+        Some(abandon) => with_remark(finish, text!["or abandon it: ", abandon]),
+        None => finish.into(),
+    };
+
+    let finding = Finding::error(ErrorCode::Unfinished, description)
+        .evidence("mqctl's record of the operation; no process works on it")
+        .fix(fix);
+    if matches!(kind, OperationKind::Rebuild | OperationKind::Purge) {
+        return finding.risk("finishing it deletes the old volumes with their messages");
+    }
+    finding
 }
 
 /// Detects pods that are held back although no recovery is noted. Deleting a release also deletes
@@ -61,7 +83,7 @@ fn held_back_without_recovery(snapshot: &Snapshot) -> Option<String> {
 /// Source: Kubernetes documentation, StatefulSet, "Deleting a StatefulSet".
 pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
     let cluster = &snapshot.cluster;
-    if cluster.recovery().is_some() || snapshot.interrupted_recovery().is_some() {
+    if cluster.recovery().is_some() || explaining_operation(snapshot).is_some() {
         return None;
     }
     if !snapshot.set.is_null() {
@@ -95,23 +117,15 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
     Some(finding)
 }
 
-/// Reports a cluster that `mqctl stop` or another program has stopped, completely or in part. A
-/// complete stop is not an error: the brokers start again from their volumes.
+/// Reports a cluster that `mqctl stop` or another program has stopped. That is not an error: the
+/// brokers start again from their volumes.
 fn stopped(snapshot: &Snapshot) -> Option<Finding> {
-    if let Some(scaled) = ScaledToZero::read(&snapshot.set) {
-        let title = "the cluster was stopped on purpose: it has zero replicas";
-        let finding = Finding::information(ErrorCode::ScaledToZero, title)
-            .evidence(scaled.to_string())
-            .fix(snapshot.cluster.start_command(&snapshot.profile));
-        return Some(finding);
-    }
+    let scaled = ScaledToZero::read(&snapshot.set)?;
 
-    let stopped = snapshot.cluster.stateful_set.as_ref()?.stopped.as_ref()?;
-    let name = &snapshot.profile.name;
-    let alternative = text!["or stop the other brokers too: ", mqctl!["stop", name]];
-    let finding = Finding::error(ErrorCode::ScaledToZero, "the cluster was stopped only in part")
-        .evidence(stopped.to_string())
-        .fix(with_remark(mqctl!["start", name], alternative));
+    let title = "the cluster was stopped on purpose: it has zero replicas";
+    let finding = Finding::information(ErrorCode::ScaledToZero, title)
+        .evidence(scaled.to_string())
+        .fix(snapshot.cluster.start_command(&snapshot.profile));
     Some(finding)
 }
 
@@ -154,7 +168,8 @@ pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
     // If the ordinals start later or a command is running, brokers are held back on purpose.
     let is_on_purpose = ordinals.start > 0
         || snapshot.active_lease().is_some()
-        || snapshot.interrupted_recovery().is_some();
+        || snapshot.interrupted_recovery().is_some()
+        || explaining_operation(snapshot).is_some();
     if replicas == 0 || replicas >= desired || is_on_purpose {
         return None;
     }

@@ -1,6 +1,7 @@
 //! Plans a deletion: stop the brokers in order, uninstall the release, and keep the volumes and the
 //! Secret. With `--purge` these are deleted too.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use crate::chart::profile_hint;
@@ -17,7 +18,7 @@ use crate::kube::objects::{Kind, ObjectName};
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release, tls};
 use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
-use crate::release::state::{ClusterState, VolumeClaim};
+use crate::release::state::{BrokerPod, ClusterState, VolumeClaim};
 use crate::system::units;
 use crate::text::{Text, mqctl, text};
 
@@ -27,6 +28,7 @@ pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Dur
     let Release { target, names, .. } = release;
     let mut steps = stop(target, state);
     if state.release.is_some() {
+        steps.extend(stop_orphans(target, state));
         steps.push(uninstall(target, state, purge));
     }
 
@@ -122,16 +124,42 @@ pub(crate) fn stop(target: &Target, state: &ClusterState) -> Vec<Step> {
         return Vec::new();
     };
 
-    let announce = Step::changes("announce the shutdown", "so that no broker waits for a quorum")
-        .try_run(kubectl::announce_full_stop(target))
-        .done("shutdown announced");
     let hook_waits = waits_for_quorum(target, set.pod_spec());
 
-    let mut steps = vec![announce];
+    let mut steps = vec![announce(target)];
     for ordinal in (0..set.replicas).rev() {
         steps.push(stop_one(target, ordinal, hook_waits));
     }
     steps
+}
+
+/// The steps that stop pods whose StatefulSet is gone, in the order of [`stop`]. Helm would leave
+/// them running.
+fn stop_orphans(target: &Target, state: &ClusterState) -> Vec<Step> {
+    if state.stateful_set.is_some() || state.pods.is_empty() {
+        return Vec::new();
+    }
+    let mut pods: Vec<&BrokerPod> = state.pods.iter().collect();
+    pods.sort_by_key(|pod| Reverse(pod.ordinal()));
+
+    let mut steps = vec![announce(target)];
+    for BrokerPod { name, object, .. } in pods {
+        let mut step = Step::changes(format!("stop {name}"), "its StatefulSet is gone")
+            .run(kubectl::begin_delete(target, name));
+        if waits_for_quorum(target, &object.spec) {
+            step = step.try_run(kubectl::exec(target, name, &["rabbitmqctl", "stop"]));
+        }
+        steps.push(
+            step.done(format!("{name} stopped")).wait(Condition::Deleted(vec![name.clone()])),
+        );
+    }
+    steps
+}
+
+fn announce(target: &Target) -> Step {
+    Step::changes("announce the shutdown", "so that no broker waits for a quorum")
+        .try_run(kubectl::announce_full_stop(target))
+        .done("shutdown announced")
 }
 
 /// Stops the broker with the highest ordinal. `hook_waits` is the result of [`waits_for_quorum`].

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 
-use super::stop::{read_all_objects, require_no_rotation};
+use super::stop::read_all_objects;
 use crate::commands::deploy::preconditions::require_running_set;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -42,7 +42,6 @@ pub(crate) fn run(args: &RestartArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
     let local = credentials::local(context, &release.profile)?;
     let mut state = read_all_objects(context, &release)?;
-    require_no_rotation(&release, &state)?;
     let set = require_running_set(&release, &state)?;
 
     // The profile may have another number of replicas by now. `mqctl upgrade` applies that.

@@ -8,7 +8,6 @@ use crate::context::Context;
 use crate::engine::lease;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
-use crate::release::credentials;
 use crate::release::observe::{StateQuery, fetch_all_objects, require_permissions_for};
 use crate::release::permissions::STOP_PERMISSIONS;
 use crate::release::state::ClusterState;
@@ -40,7 +39,6 @@ pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
     let state = read_all_objects(context, &release)?;
-    require_no_rotation(&release, &state)?;
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
     let input = StopInput { release: &release, state: &state, timeout };
@@ -58,15 +56,4 @@ pub(crate) fn read_all_objects(context: &Context, release: &Release) -> Result<C
     let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
     pending_release::require_no_running_helm(release, &state, context.now())?;
     Ok(state)
-}
-
-/// Refuses to stop a broker during an interrupted rotation. Only running brokers can finish it, and
-/// a start needs its result.
-pub(crate) fn require_no_rotation(release: &Release, state: &ClusterState) -> Result<()> {
-    if let Some(secret) = &state.secret
-        && let Some(name) = credentials::interrupted_rotation(secret, &state.secret_annotations)
-    {
-        return Err(credentials::unfinished(name, &release.profile));
-    }
-    Ok(())
 }

@@ -35,7 +35,7 @@ pub(crate) struct StopInput<'a> {
 /// Plans a stop. `user` and `now` (RFC 3339) are recorded on the StatefulSet.
 ///
 /// # Errors
-/// There is no StatefulSet, a recovery is not finished, or the data would not survive.
+/// There is no StatefulSet, or the data would not survive.
 pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<Plan, Failure> {
     let StopInput { release, state, timeout } = *input;
     let Release { profile, target, .. } = release;
@@ -78,7 +78,7 @@ pub(crate) fn stop(input: &StopInput<'_>, user: String, now: String) -> Result<P
 /// Plans a start, with as many replicas as before the stop.
 ///
 /// # Errors
-/// There is no StatefulSet, a recovery is not finished, or the operator has stopped the brokers.
+/// There is no StatefulSet, or the operator has stopped the brokers.
 pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
     let StopInput { release, state, timeout } = *input;
     let set = require_installed(release, state)?;

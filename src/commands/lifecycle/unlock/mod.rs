@@ -9,7 +9,7 @@ use crate::error::exit_code::ExitCode;
 use crate::helm::HelmRelease;
 use crate::release::helm_records;
 use crate::release::observe::{
-    StateQuery, fetch_interrupted_upgrade, fetch_state, require_permissions,
+    StateQuery, fetch_interrupted_upgrade, fetch_recovery_note, fetch_state, require_permissions,
 };
 use crate::release::permissions::UNLOCK_PERMISSIONS;
 use crate::system::secret::SecretStore;
@@ -25,6 +25,9 @@ mod planner;
 /// If Helm was interrupted, mqctl also rolls the release back to the previous revision, which may
 /// restart pods. It uninstalls a first installation that never finished. The plan shows which of
 /// the two it does. Volumes are kept.
+///
+/// This also abandons an interrupted installation, upgrade, scaling, restart or migration: what it
+/// has changed stays. If an upgrade has deleted the StatefulSet, mqctl restores it.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -39,7 +42,8 @@ pub struct UnlockArgs {
 pub(crate) fn run(args: &UnlockArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
-    let mut state = fetch_state(&context.tools, &StateQuery::new(&release, &UNLOCK_PERMISSIONS))?;
+    let query = StateQuery::new(&release, &UNLOCK_PERMISSIONS);
+    let mut state = fetch_state(&context.tools, &query)?;
     require_permissions(&state, &release.target)?;
 
     // If Helm cannot use a record, the commands that clear the release make it worse.
@@ -51,5 +55,6 @@ pub(crate) fn run(args: &UnlockArgs, context: &Context) -> Result<ExitCode> {
     }
 
     fetch_interrupted_upgrade(&context.tools, &release, &mut state)?;
+    fetch_recovery_note(&context.tools, &query, &mut state)?;
     context.run_plan(&planner::unlock(&release, &state), &mut SecretStore::default())
 }

@@ -1,9 +1,12 @@
-//! Removes the lock that another mqctl process holds, or has left behind.
+//! Removes the lock that another mqctl process holds, or has left behind with the record of its
+//! operation.
 
 use crate::commands::deploy::steps::pending_release;
 use crate::engine::{LeaseRequest, Plan, Step};
+use crate::kube::operation_record::OperationKind;
+use crate::kube::{kubectl, recovery, restart};
 use crate::profile::Release;
-use crate::release::state::{Baseline, ClusterState};
+use crate::release::state::{Baseline, ClusterState, recovery_note};
 use crate::text::{Text, mqctl, text};
 
 /// Plans an unlock. The plan is empty if the release is not locked and no Helm operation was
@@ -42,9 +45,15 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
     }
 
     // The holder may go on changing the release. That matters only to a step that changes it too.
-    let repair = pending_release::clear(&release.target, state, false);
-    let baseline = if repair.is_some() { state.baseline.clone() } else { Baseline::default() };
-    steps.extend(repair);
+    let mut repairs = Vec::from_iter(pending_release::clear(&release.target, state, false));
+    repairs.extend(restore_stateful_set(release, state));
+    let baseline = if repairs.is_empty() { Baseline::default() } else { state.baseline.clone() };
+    steps.extend(repairs);
+
+    if is_expired && state.recorded_operation() == Some(OperationKind::Restart) {
+        let step = Step::changes("abandon the restart", "the other brokers keep running");
+        steps.push(step.run(restart::note(&release.target, None)).done("restart abandoned"));
+    }
 
     let next = text!["unlocked.   ", mqctl!["status", name], "     ", mqctl!["install", name]];
     Plan {
@@ -56,8 +65,23 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
             profile: name.clone(),
             from: state.lease.clone(),
             baseline,
+            unfinished: None,
+            record: None,
             additional: None,
         }),
         ..Plan::new("unlock", release, state, steps)
     }
+}
+
+/// Restores the StatefulSet that an interrupted upgrade has deleted in order to recreate it.
+fn restore_stateful_set(release: &Release, state: &ClusterState) -> Option<Step> {
+    let Release { target, names, .. } = release;
+    let saved = state.awaits_stateful_set()?;
+    let cleared = recovery_note::clear_note(&names.evidence, release.name());
+
+    let title = format!("StatefulSet {}", names.stateful_set);
+    let step = Step::changes(&title, "restored as it was before the upgrade; pods keep running")
+        .run(kubectl::reclaim_fields(target, saved.to_string()))
+        .run(recovery::apply_saved_statefulset(target, &cleared));
+    Some(step.done(format!("{title} restored")))
 }

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Fault, ON_KHEPRI, ON_MNESIA, ONE_BROKER, RECOVER_SEES_NOTHING, STATUS_SEES_NOTHING};
 use crate::drill::release::Release;
+use crate::harness::kills::kill_after;
 use crate::harness::world::{NAME, World};
 
 pub(super) fn rows() -> Vec<Fault> {
@@ -28,6 +29,11 @@ pub(super) fn rows() -> Vec<Fault> {
                 impatient_probe,
                 "PROBE-KILL",
             )
+        },
+        Fault {
+            evidence: &["the rotation of the password", "--abandon"],
+            known_gaps: &[RECOVER_SEES_NOTHING],
+            ..Fault::new("mqctl is killed in a rotation", ONE_BROKER, killed_rotation, "UNFINISHED")
         },
         Fault::new("the headless Service is deleted", ON_MNESIA, no_headless_service, "DNS"),
         Fault {
@@ -79,6 +85,10 @@ fn impatient_probe(release: &mut Release) {
 fn no_headless_service(release: &mut Release) {
     release.world.namespace.kubectl(&["delete", "service", "mq-headless"]);
     release.world.namespace.kubectl(&["delete", "pod", "mq-2"]);
+}
+
+fn killed_rotation(release: &mut Release) {
+    kill_after(&release.world, &["credentials", "rotate", NAME, "--yes"], "stored in the Secret");
 }
 
 /// Rewrites the last record of Helm, so that it tells of an upgrade that began years ago.

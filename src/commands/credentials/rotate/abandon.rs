@@ -1,0 +1,112 @@
+//! `mqctl credentials rotate NAME --abandon`: returns to the old secret, which mqctl's Secret keeps
+//! until a rotation ends.
+
+use anyhow::Result;
+
+use super::planner::{self, RotationInput};
+use super::rotation::{self, NewSecretSource};
+use super::{dependents, has_running_broker};
+use crate::commands::credentials::adopt::read_to_rotate;
+use crate::commands::credentials::credentials_secret::CredentialsSecret;
+use crate::commands::deploy::planner::{log_in, withdraw_announcement};
+use crate::context::Context;
+use crate::engine::{Plan, Step};
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::operation_record::OperationKind;
+use crate::profile::Release;
+use crate::release::credentials::{self, CredentialOrigin, ResolvedCredentials};
+use crate::release::observe::require_permissions_for;
+use crate::release::permissions::INSTALL_PERMISSIONS;
+use crate::system::secret::{Secret, SecretKind, SecretStore};
+use crate::text::{mqctl, text};
+
+pub(super) fn run(context: &Context, release: &Release, kind: SecretKind) -> Result<ExitCode> {
+    let profile = &release.profile;
+    context.require_tools()?;
+    let mut local = credentials::local(context, profile)?;
+    let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
+
+    let Some(unfinished) = state.unfinished(profile) else {
+        let plan = Plan {
+            no_change_message: "nothing to abandon: no rotation was interrupted".into(),
+            ..Plan::new("credentials rotate", release, &state, Vec::new())
+        };
+        return context.run_plan(&plan, &mut SecretStore::default());
+    };
+    if unfinished.kind != OperationKind::rotation_of(kind) || unfinished.abandon.is_none() {
+        return Err(unfinished.refusal().into());
+    }
+
+    // The old secret takes the place of the new one, so that the steps of a rotation restore it.
+    let mut cluster = state.secret.take().unwrap_or_default();
+    require_old_secret_in_source(&local, &cluster, kind)?;
+    cluster.use_current_as_next(kind);
+    let has_broker = has_running_broker(release, &state);
+    let source = rotation::prepare(&mut local, cluster, kind, has_broker)?;
+
+    let has_source = matches!(local.origin(kind), CredentialOrigin::Profile(_));
+    let input = RotationInput {
+        release,
+        state: &state,
+        kind,
+        retires: &[],
+        source,
+        file: (!has_source).then(|| local.file.clone()),
+        backup: None,
+        timeout: context.timeout_or(profile.timeouts.boot),
+    };
+
+    let mut plan = plan(&input);
+    dependents::add(context, &input, &mut plan, &mut local.secrets)?;
+    require_permissions_for(plan.ops(), &state, &release.target)?;
+    context.run_plan(&plan, &mut local.secrets)
+}
+
+/// Refuses if the profile's source has the new secret, because mqctl cannot write to that source.
+fn require_old_secret_in_source(
+    local: &ResolvedCredentials,
+    cluster: &SecretStore,
+    kind: SecretKind,
+) -> Result<(), Failure> {
+    let CredentialOrigin::Profile(source) = local.origin(kind) else { return Ok(()) };
+    let fingerprint = |secrets: &SecretStore| secrets.get(kind).map(Secret::fingerprint);
+    if fingerprint(&local.secrets) == fingerprint(cluster) {
+        return Ok(());
+    }
+
+    let message = format!("the {kind} comes from {source}, which no longer has the old one");
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint("restore it there, then run the same command again"))
+}
+
+fn plan(input: &RotationInput<'_>) -> Plan {
+    let RotationInput { release, state, kind, .. } = *input;
+    let Release { profile, target, .. } = release;
+
+    let restore_file =
+        Step { detail: format!("the old {kind} counts again"), ..planner::activate(input) };
+    // This comes last: until then, both secrets are kept and the rotation counts as half done.
+    let remove_new =
+        CredentialsSecret::new(release, state).write(format!("removes the new {kind}"));
+
+    let mut steps = Vec::new();
+    if input.source == NewSecretSource::NotYetApplied {
+        steps.extend(planner::before_boot(input));
+    } else if kind == SecretKind::Password {
+        let (change, step) = planner::change_password(target, state, &profile.credentials.username);
+        let restore = step.run(change).done("the brokers have the old password");
+        steps.extend([restore, restore_file, remove_new, log_in(release)]);
+    } else {
+        let start = Step { detail: "with the old cookie".to_owned(), ..planner::start(input) };
+        steps.extend(withdraw_announcement(target, state));
+        steps.extend([restore_file, start, remove_new, log_in(release)]);
+    }
+
+    Plan {
+        summary: format!("abandon the rotation; the old {kind} stays"),
+        next_steps: vec![text!["the rotation is abandoned.   ", mqctl!["status", profile.name]]],
+        timeout: input.timeout,
+        ..Plan::new("credentials rotate", release, state, steps)
+    }
+}

@@ -1,0 +1,93 @@
+//! The record of the operation in progress: an annotation of the Lease of the release.
+//!
+//! mqctl writes it together with the Lease, before the first change. If the operation is
+//! interrupted, the Lease stays, and tells later commands what is half done.
+
+use serde::{Deserialize, Serialize};
+
+/// The annotation. Its value is the JSON of an [`OperationKind`].
+pub(super) const OPERATION: &str = "mqctl/operation";
+
+/// A change of a release that takes several steps.
+///
+/// A new kind needs a variant, an arm in `app::operation_of` that names the command, and one in
+/// `Unfinished::new` with its way out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OperationKind {
+    Install,
+    InstallWithoutChart,
+    Upgrade,
+    /// An upgrade during which no StatefulSet exists for a while.
+    RecreateStatefulSet,
+    /// To this number of brokers.
+    Scale(u32),
+    Restart,
+    Stop,
+    Start,
+    Delete,
+    Purge,
+    Migrate,
+    Rebuild,
+    Recover,
+    RotatePassword,
+    RotateCookie,
+    /// The end of a rotation of the cookie: the old one is gone, and all brokers are stopped.
+    StartWithNewCookie,
+}
+
+impl OperationKind {
+    /// Whether `next` may run while this operation is half done, because it finishes or replaces
+    /// it.
+    pub(crate) fn allows(&self, next: &Self) -> bool {
+        // The last resorts must always be possible.
+        if matches!(next, Self::Recover | Self::Rebuild | Self::Purge) || next == self {
+            return true;
+        }
+
+        let deploys = matches!(
+            next,
+            Self::Install | Self::InstallWithoutChart | Self::Upgrade | Self::Scale(_)
+        );
+        let deletes = *next == Self::Delete;
+        match self {
+            Self::Install
+            | Self::InstallWithoutChart
+            | Self::Upgrade
+            | Self::RecreateStatefulSet
+            | Self::Scale(_) => deploys || deletes,
+            Self::Restart | Self::Start => deploys || deletes || *next == Self::Stop,
+            Self::Delete | Self::Purge => {
+                deploys || deletes || matches!(next, Self::Stop | Self::Start)
+            }
+            Self::Stop => deletes || *next == Self::Start,
+            Self::StartWithNewCookie => {
+                deploys || deletes || matches!(next, Self::Start | Self::RotateCookie)
+            }
+            Self::Migrate | Self::Rebuild | Self::Recover | Self::RotatePassword => deletes,
+            // Only a StatefulSet can finish this rotation.
+            Self::RotateCookie => false,
+        }
+    }
+
+    /// Whether the operation mostly waits for brokers. If it fails, the cause is usually a problem
+    /// of those brokers, which must be solved first.
+    pub(crate) fn waits_for_brokers(&self) -> bool {
+        matches!(
+            self,
+            Self::Install
+                | Self::InstallWithoutChart
+                | Self::Upgrade
+                | Self::Scale(_)
+                | Self::Restart
+                | Self::Start
+                | Self::Migrate
+        )
+    }
+
+    /// Whether the operation saves data from its first change to its last, such as a new password
+    /// or the path of a backup. That data must outlive a Lease, and serves as the record.
+    pub(crate) fn saves_data(&self) -> bool {
+        matches!(self, Self::Rebuild | Self::Recover | Self::RotatePassword)
+    }
+}

@@ -1,0 +1,169 @@
+//! The operation that an earlier mqctl process has left half done, and the ways out.
+
+use serde_json::{Value, json};
+
+use super::{ClusterState, recovery_note};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::operation_record::OperationKind;
+use crate::kube::restart::RESTARTING;
+use crate::profile::Profile;
+use crate::system::secret::SecretKind;
+use crate::text::{Command, Text, mqctl, text};
+
+/// An operation that is half done, and that no running process works on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unfinished {
+    pub kind: OperationKind,
+    /// A sentence such as "an upgrade of `prodmq` was interrupted".
+    pub description: String,
+    pub finish: Command,
+    /// `None` if the operation has passed the point from which it can only be finished.
+    pub abandon: Option<Command>,
+}
+
+impl ClusterState {
+    /// The operation that is half done. `None` while a running process holds the Lease.
+    pub fn unfinished(&self, profile: &Profile) -> Option<Unfinished> {
+        if self.lease.as_ref().is_some_and(|lease| !lease.is_expired) {
+            return None;
+        }
+        Some(Unfinished::new(self.operation()?, self, profile))
+    }
+
+    /// The operation in progress. Data that an operation has saved counts even if the Lease was
+    /// deleted. A recovery may run within a rotation, and has to be finished first.
+    fn operation(&self) -> Option<OperationKind> {
+        if self.rebuild().is_some() {
+            return Some(OperationKind::Rebuild);
+        }
+        if self.recovery().is_some() {
+            return Some(OperationKind::Recover);
+        }
+        if let Some(secret) = self.secret_annotations.rotation {
+            return Some(OperationKind::rotation_of(secret));
+        }
+        if self.awaits_stateful_set().is_some() {
+            return Some(OperationKind::RecreateStatefulSet);
+        }
+
+        let set = self.stateful_set.as_ref();
+        let is_half_stopped = set.is_some_and(|set| set.stopped.is_some() && set.replicas > 0);
+        self.recorded_operation().or(is_half_stopped.then_some(OperationKind::Stop))
+    }
+
+    /// The operation in the record, unless the objects show that it has not begun or has ended.
+    pub(crate) fn recorded_operation(&self) -> Option<OperationKind> {
+        let set = self.stateful_set.as_ref();
+
+        match self.lease.as_ref()?.operation.clone()? {
+            OperationKind::Restart => {
+                set?.manifest["metadata"]["annotations"].get(RESTARTING)?;
+                Some(OperationKind::Restart)
+            }
+            OperationKind::Migrate => self.migration().and(Some(OperationKind::Migrate)),
+            OperationKind::RotateCookie | OperationKind::StartWithNewCookie => {
+                let has_one_cookie = self.secret_annotations.rotation.is_none();
+                (has_one_cookie && set?.replicas == 0).then_some(OperationKind::StartWithNewCookie)
+            }
+            other => Some(other),
+        }
+    }
+
+    /// The StatefulSet that an upgrade has saved and deleted, if Helm has not created the new one.
+    pub(crate) fn awaits_stateful_set(&self) -> Option<Value> {
+        if self.stateful_set.is_some() || self.release.is_none() {
+            return None;
+        }
+        recovery_note::saved_statefulset(self.evidence.as_ref()?)
+    }
+}
+
+impl OperationKind {
+    pub(crate) fn rotation_of(secret: SecretKind) -> Self {
+        if secret == SecretKind::ErlangCookie { Self::RotateCookie } else { Self::RotatePassword }
+    }
+}
+
+impl Unfinished {
+    pub(crate) fn new(kind: OperationKind, state: &ClusterState, profile: &Profile) -> Self {
+        let name = &profile.name;
+        let recovery = format!("a recovery ({})", state.recovery().unwrap_or_default());
+        let unlock = Some(mqctl!["unlock", name]);
+        let with_abandon = |subject, command: Command| {
+            (subject, command.clone(), Some(command.args(["--abandon"])))
+        };
+
+        let (subject, finish, mut abandon) = match &kind {
+            OperationKind::Install => ("an installation", mqctl!["install", name], unlock),
+            OperationKind::InstallWithoutChart => {
+                ("an installation", mqctl!["install", name, "--without-chart"], unlock)
+            }
+            OperationKind::Upgrade => ("an upgrade", mqctl!["upgrade", name], unlock),
+            OperationKind::RecreateStatefulSet => (
+                "the recreation of the StatefulSet",
+                mqctl!["upgrade", name, "--recreate-statefulset"],
+                unlock,
+            ),
+            OperationKind::Scale(brokers) => {
+                ("the scaling", mqctl!["scale", name, brokers], unlock)
+            }
+            OperationKind::Restart => ("a restart", mqctl!["restart", name], unlock),
+            OperationKind::Migrate => ("the migration", mqctl!["migrate", name], unlock),
+            OperationKind::Stop => ("a stop", mqctl!["stop", name], Some(mqctl!["start", name])),
+            OperationKind::Start => ("a start", mqctl!["start", name], Some(mqctl!["stop", name])),
+            OperationKind::Delete => {
+                ("the deletion", mqctl!["delete", name], Some(mqctl!["install", name]))
+            }
+            OperationKind::Purge => {
+                ("the purge", mqctl!["delete", name, "--purge"], Some(mqctl!["install", name]))
+            }
+            OperationKind::Rebuild => with_abandon("a rebuild", mqctl!["rebuild", name]),
+            OperationKind::Recover => with_abandon(recovery.as_str(), mqctl!["recover", name]),
+            OperationKind::RotatePassword => {
+                with_abandon("the rotation of the password", mqctl!["credentials", "rotate", name])
+            }
+            OperationKind::RotateCookie => with_abandon(
+                "the rotation of the Erlang cookie",
+                mqctl!["credentials", "rotate", name, "--cookie"],
+            ),
+            OperationKind::StartWithNewCookie => {
+                ("the rotation of the Erlang cookie", mqctl!["start", name], None)
+            }
+        };
+
+        // If pods get the new password before the brokers, the Secret no longer has the old one.
+        if kind == OperationKind::RotatePassword && state.secret_annotations.rotating.is_some() {
+            abandon = None;
+        }
+
+        let description = format!("{subject} of `{}` was interrupted", profile.release);
+        Self { kind, description, finish, abandon }
+    }
+
+    /// The error for a command that cannot run until the operation is finished or abandoned.
+    pub(crate) fn refusal(&self) -> Failure {
+        let is_recovery = self.kind == OperationKind::Recover;
+        let failure = Failure::before_changes(ErrorKind::Mismatch, &self.description)
+            .code(if is_recovery { ErrorCode::Recovery } else { ErrorCode::Unfinished })
+            .hint(self.finish.clone().comment("finishes it"));
+
+        match &self.abandon {
+            Some(abandon) => failure.hint(abandon.clone().comment("abandons it")),
+            None => failure,
+        }
+    }
+
+    /// The description and both ways out, in one line.
+    pub(crate) fn text(&self) -> Text {
+        let line = text![&self.description, "; finish it: ", self.finish.clone()];
+        match &self.abandon {
+            Some(abandon) => text![line, "; or abandon it: ", abandon.clone()],
+            None => line,
+        }
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        json!({"message": self.description, "finish": self.finish, "abandon": self.abandon})
+    }
+}

@@ -1,0 +1,236 @@
+//! After an interruption, mqctl names the operation that is half done, and both ways out work.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use insta::assert_snapshot;
+use serde_json::Value;
+
+use crate::doctor::{DOCTOR, probed};
+use crate::harness::objects::{self, COOKIE, PASSWORD};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{SECRETS_FILE, World};
+use crate::lifecycle::restart::with_queues;
+use crate::migrate;
+use crate::upgrade::more_memory;
+use crate::upgrade::recreate_statefulset::larger;
+
+const LEASE: &str = "cluster/lease.prodmq-mqctl";
+const ROTATE: &str = "credentials rotate prodmq";
+const ROTATE_COOKIE: &str = "credentials rotate prodmq --cookie";
+const RECREATE: &str = "upgrade prodmq --recreate-statefulset";
+
+/// A command, and the world in which it changes something.
+type Case = (&'static str, fn() -> World);
+
+const CASES: [Case; 12] = [
+    ("install prodmq", World::with_secrets),
+    ("upgrade prodmq", more_memory),
+    (RECREATE, larger),
+    ("scale prodmq 3", more_memory),
+    ("restart prodmq", || with_queues(World::installed())),
+    ("stop prodmq", World::installed),
+    ("start prodmq", stopped),
+    ("delete prodmq", World::installed),
+    ("delete prodmq --purge", World::installed),
+    (ROTATE, with_own_password),
+    (ROTATE_COOKIE, World::installed),
+    ("rebuild prodmq", World::installed),
+];
+
+fn stopped() -> World {
+    let world = World::installed();
+    run(&world, "stop prodmq").assert_exit(0);
+    world
+}
+
+/// The brokers keep their password if the Secret changes.
+fn with_own_password() -> World {
+    let world = World::installed();
+    world.object("runs-with", &objects::broker_credentials(None, PASSWORD, PASSWORD));
+    world
+}
+
+/// The arguments of a command line as mqctl prints it, with consent to everything.
+fn arguments(line: &str) -> Vec<&str> {
+    line.trim_start_matches("mqctl ").split(' ').chain(["--yes", "--confirm", "prodmq"]).collect()
+}
+
+fn run(world: &World, line: &str) -> Transcript {
+    world.run(&arguments(line))
+}
+
+fn status(world: &World) -> Value {
+    world.run(&["status", "prodmq", "-o", "json"]).json()
+}
+
+/// Every state in which a kill can leave the command, each once.
+fn killed_worlds((line, new): Case) -> Vec<World> {
+    let changes = run(&new(), line).assert_exit(0).plan_changes().len();
+
+    let mut seen = BTreeSet::new();
+    let mut worlds = Vec::new();
+    for change in 0..changes {
+        for (moment, done) in [("kill/before", change), ("kill/after", change + 1)] {
+            let world = new();
+            let killed = world.run_killed(moment, &change.to_string(), &arguments(line));
+            if seen.insert((done, killed.wrote)) {
+                worlds.push(world);
+            }
+        }
+    }
+    worlds
+}
+
+/// Checks that nothing is half done, and that the release is healthy, at the latest after the
+/// command that follows a complete stop or deletion.
+#[track_caller]
+fn assert_whole(world: &World, story: &str) {
+    let mut report = status(world);
+    assert!(report["unfinished"].is_null(), "{story}\n{report:#}");
+
+    if report["state"] != "running" {
+        let next = if report["state"] == "stopped" { "start prodmq" } else { "install prodmq" };
+        assert!(
+            report["state"] == "stopped" || report["state"] == "not installed",
+            "{story}\n{report:#}"
+        );
+        let started = run(world, next);
+        assert_eq!(started.code, Some(0), "{story}\n{}", started.output());
+        report = status(world);
+    }
+    assert_eq!(report["verdict"], "healthy", "{story}\n{report:#}");
+}
+
+#[test]
+fn both_ways_out_work_after_each_kill() {
+    std::thread::scope(|scope| {
+        for case in CASES {
+            scope.spawn(move || assert_ways_out(case));
+        }
+    });
+}
+
+fn assert_ways_out(case: Case) {
+    let mut has_been_unfinished = false;
+    for (number, world) in killed_worlds(case).iter().enumerate() {
+        let story = format!("`{}` was killed in state {number}", case.0);
+        let report = status(world);
+        if report["unfinished"].is_null() {
+            assert_whole(world, &story);
+            continue;
+        }
+        assert_ne!(report["verdict"], "healthy", "{story}");
+        has_been_unfinished = true;
+
+        for way in ["finish", "abandon"] {
+            let Some(line) = report["unfinished"][way].as_str() else { continue };
+            let world = world.copy();
+            let ran = run(&world, line);
+            let story = format!("{story}\n{}", ran.output());
+            assert_eq!(ran.code, Some(0), "{story}");
+            assert_whole(&world, &story);
+        }
+    }
+    assert!(has_been_unfinished, "{}", case.0);
+}
+
+#[test]
+fn refusal_status_and_doctor_name_a_killed_rotation() {
+    let world = probed(World::installed());
+    world.run_killed("kill/before", "kubectl * exec *change_password*", &arguments(ROTATE));
+
+    let refused = run(&world, "restart prodmq").assert_exit(78);
+    refused.assert_unchanged();
+    assert_snapshot!(refused.stderr, @"
+    error: the rotation of the password of `prodmq` was interrupted; nothing was changed
+    hint: mqctl credentials rotate prodmq   # finishes it
+    hint: mqctl credentials rotate prodmq --abandon   # abandons it
+    see: mqctl explain UNFINISHED
+    ");
+
+    let page = world.run(&["status", "prodmq"]).assert_exit(1).stdout;
+    assert!(page.contains("was interrupted; finish it: mqctl credentials rotate prodmq"), "{page}");
+    let page = world.run(&DOCTOR).assert_exit(4).stdout;
+    assert!(page.contains("UNFINISHED  the rotation of the password of `prodmq`"), "{page}");
+}
+
+#[test]
+fn abandoning_a_rotation_restores_the_old_secret_everywhere() {
+    for (line, new) in
+        [(ROTATE, with_own_password as fn() -> World), (ROTATE_COOKIE, World::installed)]
+    {
+        let world = new();
+        // Only the last write of the Secret is missing.
+        let calls = run(&new(), line).changing_verbs().iter().rposition(|verb| *verb == "apply");
+        world.run_killed("kill/before", &calls.unwrap().to_string(), &arguments(line));
+        let has_old_secrets = || {
+            let file = fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
+            file.contains(COOKIE) && file.contains(PASSWORD)
+        };
+        assert!(!has_old_secrets());
+
+        let abandon = format!("{line} --abandon");
+        run(&world, &abandon).assert_exit(0);
+        assert!(has_old_secrets());
+        assert_eq!(status(&world)["credentialsAgree"], true);
+        run(&world, &abandon).assert_exit(0).assert_unchanged();
+    }
+}
+
+#[test]
+fn rotation_of_the_cookie_that_fails_before_the_start_is_no_stop_on_purpose() {
+    let world = probed(World::installed());
+    world.fail_times("kubectl * scale * --replicas 3*", 1, "Unable to connect to the server: EOF");
+    run(&world, ROTATE_COOKIE).assert_exit(69);
+
+    let report = world.run(&["doctor", "prodmq", "-o", "json"]).assert_exit(4).json();
+    assert_eq!(report["findings"][0]["code"], "UNFINISHED", "{report:#}");
+    assert!(!report.to_string().contains("on purpose"), "{report:#}");
+    run(&world, report["findings"][0]["fix"].as_str().unwrap()).assert_exit(0);
+    assert_whole(&world, "started");
+}
+
+#[test]
+fn delete_stops_pods_whose_statefulset_is_gone() {
+    let world = larger();
+    world.run_killed("kill/after", "kubectl * delete statefulset *", &arguments(RECREATE));
+
+    let deleted = run(&world, "delete prodmq").assert_exit(0);
+    let arguments = deleted.plan_changes().into_iter().flat_map(|call| &call.args);
+    let pods: Vec<&String> = arguments.filter(|word| word.starts_with("pod/")).collect();
+    assert_eq!(pods, ["pod/prodmq-2", "pod/prodmq-1", "pod/prodmq-0"]);
+}
+
+#[test]
+fn command_beside_an_unfinished_operation_warns_and_keeps_the_record() {
+    let world = more_memory();
+    world.run_killed("kill/after", "0", &arguments("upgrade prodmq"));
+
+    let beside = run(&world, "expose prodmq --remove").assert_exit(0);
+    assert!(beside.stderr.contains("warning: an upgrade of `prodmq` was interrupted"), "{beside}");
+    assert_eq!(status(&world)["unfinished"]["finish"], "mqctl upgrade prodmq");
+}
+
+#[test]
+fn killed_migration_is_recorded_on_the_old_release() {
+    let world = migrate::leaving();
+    world.run_killed("kill/after", "kubectl * exec *create_shovels", &migrate::MOVE);
+
+    run(&world, status(&world)["unfinished"]["finish"].as_str().unwrap()).assert_exit(0);
+    assert!(!world.path(LEASE).exists());
+}
+
+#[test]
+fn operation_of_another_computer_is_half_done_only_without_renewals() {
+    let world = probed(World::installed());
+    let mut lease = objects::foreign_lease(45);
+    lease["metadata"]["annotations"]["mqctl/operation"] = r#"{"scale":5}"#.into();
+
+    for (renewed, finish) in [("2999", None), ("2020", Some("mqctl scale prodmq 5"))] {
+        lease["spec"]["renewTime"] = format!("{renewed}-01-01T00:00:00.000000Z").into();
+        world.object("lease.prodmq-mqctl", &lease);
+        assert_eq!(status(&world)["unfinished"]["finish"].as_str(), finish);
+        assert_eq!(world.run(&DOCTOR).stdout.contains("UNFINISHED"), finish.is_some());
+    }
+}
