@@ -33,6 +33,8 @@ pub(crate) enum Place {
     Tag,
     PullPolicy,
     VolumeSize,
+    /// The DNS domain in the names of the brokers.
+    ClusterDomain,
 }
 
 impl Place {
@@ -53,6 +55,7 @@ impl Place {
             Self::Tag => "tag",
             Self::PullPolicy => "imagePullPolicy",
             Self::VolumeSize => "storage",
+            Self::ClusterDomain => "clusterDomain",
         }
     }
 }
@@ -146,6 +149,7 @@ fn path_in_profile(keys: ProfileKeys, place: Place) -> Option<Vec<&'static str>>
         Place::Container => family?.container_security_context?,
         Place::PullSecrets => family?.pull_secrets,
         Place::PullPolicy => family?.pull_policy,
+        Place::ClusterDomain => family?.cluster_domain,
 
         // Values with the same name in every known family.
         _ if family.is_none() => return None,

@@ -138,6 +138,12 @@ pub struct BrokerStatus {
     pub memory_limit: Option<u64>,
     /// Bytes.
     pub disk_free: Option<u64>,
+    /// The bytes of used memory above which the broker raises an alarm.
+    #[serde(skip_serializing)]
+    pub watermark: Option<u64>,
+    /// The bytes of free disk space below which the broker raises an alarm.
+    #[serde(skip_serializing)]
+    pub disk_limit: Option<u64>,
     /// Seconds.
     pub uptime: Option<u64>,
     /// Queues of the whole cluster.

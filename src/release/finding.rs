@@ -1,6 +1,7 @@
 //! A problem of a release, with its evidence and its fix.
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
+use serde_json::json;
 
 use crate::error::code::ErrorCode;
 use crate::text::{Style, Text};
@@ -39,9 +40,15 @@ pub struct Finding {
     #[serde(rename = "proof")]
     pub evidence: Vec<String>,
     /// A command to paste, or a line of the profile to change.
+    #[serde(flatten, serialize_with = "with_steps")]
     pub fix: Text,
     /// The data that this fix, or another obvious one, would lose.
     pub risk: String,
+}
+
+/// Writes a fix twice: as `fix` for people, and as `steps` for programs.
+fn with_steps<S: Serializer>(fix: &Text, serializer: S) -> Result<S::Ok, S::Error> {
+    json!({"fix": fix, "steps": fix.steps()}).serialize(serializer)
 }
 
 impl Finding {
@@ -135,5 +142,5 @@ pub(crate) fn pods_do(pods: &[&str], singular: &str, plural: &str) -> String {
 
 /// A fix with a remark in a column of its own: `mqctl plan rmq     shows the remaining changes`.
 pub(crate) fn with_remark(fix: impl Into<Text>, remark: impl Into<Text>) -> Text {
-    Text::join([fix.into(), remark.into()], "     ")
+    Text::join([fix.into(), Text::remark(remark)], "     ")
 }

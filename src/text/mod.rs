@@ -4,6 +4,7 @@
 use std::fmt;
 
 use serde::{Serialize, Serializer};
+use serde_json::{Map, Value};
 
 pub use command::Command;
 
@@ -24,6 +25,17 @@ pub(crate) enum Span {
     /// Something to paste into a profile, such as `image: {tag: 4.2.1}`.
     Setting(String),
     Command(Command),
+    /// Words beside a fix. A command among them is no step of that fix.
+    Remark(Text),
+}
+
+/// A step of a fix that a program can take.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FixStep {
+    Command(Command),
+    /// Fields to merge into the profile.
+    Profile(Map<String, Value>),
 }
 
 /// What a part of a text means. A terminal shows it as a colour, which only stresses what the words
@@ -51,6 +63,20 @@ impl Text {
     /// terminal.
     pub fn setting(yaml: impl Into<String>) -> Self {
         Self(vec![Span::Setting(yaml.into())])
+    }
+
+    pub fn remark(words: impl Into<Self>) -> Self {
+        Self(vec![Span::Remark(words.into())])
+    }
+
+    /// Returns the commands and the changes of the profile, in their order.
+    pub fn steps(&self) -> Vec<FixStep> {
+        let step = |span: &Span| match span {
+            Span::Command(command) => Some(FixStep::Command(command.clone())),
+            Span::Setting(yaml) => profile_fields(yaml).map(FixStep::Profile),
+            Span::Words(_) | Span::Styled(..) | Span::Remark(_) => None,
+        };
+        self.0.iter().filter_map(step).collect()
     }
 
     pub fn push(&mut self, more: impl Into<Self>) {
@@ -88,12 +114,23 @@ impl Text {
     }
 
     pub fn has_mqctl_command(&self) -> bool {
-        self.0.iter().any(|span| matches!(span, Span::Command(command) if command.is_mqctl()))
+        self.0.iter().any(|span| match span {
+            Span::Command(command) => command.is_mqctl(),
+            Span::Remark(remark) => remark.has_mqctl_command(),
+            Span::Words(_) | Span::Styled(..) | Span::Setting(_) => false,
+        })
     }
 
     pub(crate) fn spans(&self) -> &[Span] {
         &self.0
     }
+}
+
+/// Parses a setting. Returns `None` if it only describes a change, as for a chart whose value mqctl
+/// does not know.
+pub(crate) fn profile_fields(setting: &str) -> Option<Map<String, Value>> {
+    let fields: Map<String, Value> = serde_yaml::from_str(setting).ok()?;
+    fields.keys().all(|key| !key.contains(' ')).then_some(fields)
 }
 
 impl From<String> for Text {
@@ -134,6 +171,7 @@ impl fmt::Display for Text {
                     formatter.write_str(words)?;
                 }
                 Span::Command(command) => write!(formatter, "{command}")?,
+                Span::Remark(remark) => write!(formatter, "{remark}")?,
             }
         }
         Ok(())

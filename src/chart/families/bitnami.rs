@@ -167,6 +167,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         user: &["containerSecurityContext"],
         pod_security_context: &["podSecurityContext"],
         container_security_context: Some(&["containerSecurityContext"]),
+        cluster_domain: &["clusterDomain"],
         pull_policy: &["image", "pullPolicy"],
         pull_secrets: &["image", "pullSecrets"],
         has_pull_secret_objects: false,

@@ -152,6 +152,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         user: &["containerSecurityContext"],
         pod_security_context: &["podSecurityContext"],
         container_security_context: Some(&["containerSecurityContext"]),
+        cluster_domain: &["clusterDomain"],
         pull_policy: &["image", "imagePullPolicy"],
         pull_secrets: &["global", "imagePullSecrets"],
         has_pull_secret_objects: false,

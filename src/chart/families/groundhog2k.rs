@@ -146,6 +146,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         user: &["securityContext"],
         pod_security_context: &["podSecurityContext"],
         container_security_context: Some(&["securityContext"]),
+        cluster_domain: &["clusterDomain"],
         pull_policy: &["image", "pullPolicy"],
         pull_secrets: &["imagePullSecrets"],
         has_pull_secret_objects: true,

@@ -13,6 +13,7 @@ pub(crate) struct HintValues {
     pub(crate) user: Path,
     pub(crate) pod_security_context: Path,
     pub(crate) container_security_context: Option<Path>,
+    pub(crate) cluster_domain: Path,
     pub(crate) pull_policy: Path,
     /// The list of the Secrets for registries.
     pub(crate) pull_secrets: Path,
@@ -55,6 +56,7 @@ pub(crate) const BUILTIN_HINTS: HintValues = HintValues {
     user: &["podSecurityContext"],
     pod_security_context: &["podSecurityContext"],
     container_security_context: Some(&["securityContext"]),
+    cluster_domain: &["clusterDomain"],
     pull_policy: &["image", "pullPolicy"],
     pull_secrets: &["image", "pullSecrets"],
     has_pull_secret_objects: false,

@@ -124,6 +124,7 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         user: &["securityContext"],
         pod_security_context: &["securityContext"],
         container_security_context: None,
+        cluster_domain: &["rabbitmq", "clustering", "k8s_domain"],
         pull_policy: &["image", "pullPolicy"],
         pull_secrets: &["image", "pullSecrets"],
         has_pull_secret_objects: false,

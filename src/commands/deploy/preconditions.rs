@@ -13,6 +13,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release};
+use crate::rabbitmq::alarm;
 use crate::release::drift::{self, Difference, DriftInput, Remedy};
 use crate::release::lint::LintWarning;
 use crate::release::state::{BrokerPod, BrokerSet, ClusterState, Existence, PodState, operator};
@@ -70,6 +71,7 @@ pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(fewer_brokers_while_stopped(change))?;
     if !distribution::tolerates_missing_brokers(change) && !change.removes_brokers() {
         refuse(incomplete_cluster(change))?;
+        refuse(rollout_blocked_by_alarm(change))?;
     }
     Ok(())
 }
@@ -339,8 +341,9 @@ fn fatal_forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
     Some(refusal(*code, &format!("`{subject}`: {message}")).hint(fix))
 }
 
-/// Refuses an upgrade that restarts the brokers if one of them is missing or has an alarm. A
-/// rolling restart stops one broker at a time, and a second missing one is too many.
+/// Refuses an upgrade that restarts the brokers if one of them is missing. A rolling restart stops
+/// one broker at a time, and a second missing one is too many. An alarm prevents only a version
+/// step, because any other change may be its cure.
 fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     let ReleaseChange { release, state, .. } = *change;
     let size = state.stateful_set.as_ref()?.replicas as usize;
@@ -357,13 +360,45 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     let mut expected =
         ExpectedHealth { any_cookie: true, any_password: true, ..ExpectedHealth::of(release) };
     expected.pods.truncate(size);
+    let is_version_step = state.is_other_series(&release.profile.image.tag);
     let problem = change.answers().find_map(|(pod, answer)| match answer {
-        Ok(status) => Some(expected.problem(pod, status, &change.credentials.secrets)?.message),
+        Ok(status) => {
+            let mut status = status.clone();
+            if !is_version_step {
+                status.alarms = None;
+            }
+            Some(expected.problem(pod, &status, &change.credentials.secrets)?.message)
+        }
         Err(reason) => Some(format!("`{pod}` did not answer: {reason}")),
     })?;
 
     let message = format!("{problem}; a rolling upgrade needs all other brokers");
     Some(refusal(ErrorCode::NotWhole, &message).hint(mqctl!["status", release.profile.name]))
+}
+
+/// Refuses a rollout that would never begin. The readiness probes of most charts fail during an
+/// alarm, and with the policy `OrderedReady` Kubernetes replaces no pod until all are ready.
+fn rollout_blocked_by_alarm(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let set = change.state.stateful_set.as_ref()?;
+    let alarm = change.statuses().find_map(|status| status.alarms.as_ref()?.first())?;
+    if !change.restarts()
+        || set.parallel
+        || set.all_ready()
+        || recreate_statefulset::recreates(change)
+    {
+        return None;
+    }
+
+    let profile = &change.release.profile;
+    let message = format!(
+        "{}; with the podManagementPolicy OrderedReady, Kubernetes replaces no pod until all are ready",
+        alarm::describe(alarm)
+    );
+    let recreate = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
+    let failure = refusal(ErrorCode::NotWhole, &message)
+        .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
+        .hint(recreate.comment("after that; keeps pods and volumes"));
+    Some(failure)
 }
 
 /// Refuses a command that keeps the volumes if Kubernetes would delete them: `events` are fields of

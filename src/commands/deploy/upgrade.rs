@@ -24,8 +24,8 @@ use crate::text::Text;
 /// Before any change, mqctl asks Helm, the API server and all brokers whether the upgrade can
 /// succeed. It refuses downgrades, and changes of immutable fields without --recreate-statefulset.
 /// If RabbitMQ needs intermediate versions or feature flags, one plan contains them all. If pods
-/// must restart, all brokers have to run without an alarm. Exit code 78 means that the upgrade was
-/// refused.
+/// must restart, all brokers have to run. An alarm prevents only a change of the minor version.
+/// Exit code 78 means that the upgrade was refused.
 ///
 /// The same command resumes an interrupted upgrade. Unlike `mqctl install`, it never creates a
 /// release. `mqctl install` also applies changes, but saves no definitions and cannot change the

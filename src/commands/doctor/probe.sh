@@ -69,6 +69,8 @@ section cookie-mode
 for file in "${HOME:-}/.erlang.cookie" /var/lib/rabbitmq/.erlang.cookie; do
   if [ -e "$file" ]; then stat -c '%a' "$file" && break; fi
 done
+section resolver
+grep '^search ' /etc/resolv.conf 2>/dev/null
 # For how many seconds each Erlang VM of this container runs, and its process: the broker's own, and CLIs that hang.
 section vms
 read -r up _ </proc/uptime

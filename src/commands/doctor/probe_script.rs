@@ -29,6 +29,8 @@ pub struct ProbeResult {
     pub vms: Vec<Process>,
     /// Host names of peers for which the broker finds no address.
     pub unresolved_peers: Vec<String>,
+    /// The line `search …` of the container's `resolv.conf`.
+    pub search_domains: String,
 }
 
 /// The field that the doctor adds to the status of a broker.
@@ -80,6 +82,7 @@ impl ProbeResult {
             queues,
             cookie_mode: section("cookie-mode").split_whitespace().next().map(str::to_owned),
             vms,
+            search_domains: section("resolver").to_owned(),
             unresolved_peers: unresolved_peers.map(str::to_owned).collect(),
         }
     }

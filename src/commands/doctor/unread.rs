@@ -29,7 +29,13 @@ pub(crate) fn logs_failure(
         pod.state == PodState::Ready
             && kubectl::container_lines(&reply.stdout, &pod.name, container).is_empty()
     });
-    let is_cut_off = !reply.stdout.is_empty() && !reply.stdout.ends_with('\n');
+    // The Erlang VM prints no line break after its last words.
+    let last_line = reply.stdout.rsplit('\n').next().unwrap_or_default();
+    let is_end_of_vm = pods.iter().any(|pod| {
+        pod.state != PodState::Ready
+            && !kubectl::container_lines(last_line, &pod.name, container).is_empty()
+    });
+    let is_cut_off = !last_line.is_empty() && !is_end_of_vm;
     if !lacks_a_log && !is_cut_off {
         return None;
     }

@@ -66,7 +66,7 @@ impl InstallOptions {
 /// function does not fail.
 pub(crate) fn fetch(tools: &CommandRunner, target: &Target) -> InstallOptions {
     let calls = [
-        kubectl::list_all(target, "namespaces,storageclasses"),
+        kubectl::list_all(target, "namespaces,storageclasses,persistentvolumes"),
         kubectl::versions(target),
         helm::version(),
     ];
@@ -121,15 +121,23 @@ fn require_answer(reply: &Result<CommandOutput>) -> Result<&CommandOutput, Strin
 }
 
 fn read_objects(reply: &CommandOutput, options: &mut InstallOptions) {
+    let items = kubectl::items(reply);
     let mut classes = Vec::new();
-    for object in kubectl::items(reply) {
-        let name = objects::name(&object).to_owned();
-        if objects::kind(&object) == "StorageClass" {
+    for object in &items {
+        let name = objects::name(object).to_owned();
+        if objects::kind(object) == "StorageClass" {
             let default =
-                objects::annotation(&object, "storageclass.kubernetes.io/is-default-class");
+                objects::annotation(object, "storageclass.kubernetes.io/is-default-class");
             classes.push(StorageClass { name, default: default == Some("true") });
-        } else {
+        } else if objects::kind(object) == "Namespace" {
             options.namespaces.push(name);
+        }
+    }
+
+    // The class of a volume that was created by hand needs no StorageClass.
+    for name in items.iter().filter_map(objects::class_of_available_volume) {
+        if classes.iter().all(|class| class.name != name) {
+            classes.push(StorageClass { name: name.to_owned(), default: false });
         }
     }
 

@@ -16,6 +16,10 @@ use crate::release::permissions::RECOVER_PERMISSIONS;
 use crate::text::mqctl;
 use crate::ui::output;
 
+/// The duration of one restart in a rollout. A force boot of three brokers through stable/rabbitmq
+/// took 336 s with its three restarts.
+const RESTART_SECONDS: u32 = 90;
+
 /// Force one Mnesia broker to start from its own data
 ///
 /// Use this command only if `mqctl recover` offers no other strategy. Queues, users and messages
@@ -61,7 +65,7 @@ pub enum MethodChoice {
     /// Add a command to the StatefulSet for one start
     #[value(name = "statefulset")]
     StatefulSet,
-    /// Use the force boot value of the chart, if it has one
+    /// Use the force boot value of the chart; may restart all brokers once more
     Chart,
 }
 
@@ -74,7 +78,10 @@ pub(crate) fn run(args: &ForceBootArgs, context: &Context) -> Result<ExitCode> {
     outage.read_volumes(context, false)?;
     let requested_pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
 
-    let options = outage.strategies(requested_pod);
+    let mut options = outage.strategies(requested_pod);
+    for option in options.iter_mut().filter(|option| option.strategy == Strategy::ForceBoot) {
+        option.seconds += RESTART_SECONDS * method.restarts(outage.release.profile.replicas);
+    }
     show_evidence(context, &outage, &options, false)?;
 
     // If the user cannot confirm, the reason for the refusal helps more than a plan that is not

@@ -7,13 +7,11 @@ use super::definitions::export_first;
 use super::deploy::preconditions::require_started;
 use super::deploy::steps::{pending_release, replaced_secrets};
 use crate::context::Context;
-use crate::engine::{Impact, Plan};
+use crate::engine::Impact;
 use crate::error::exit_code::ExitCode;
-use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::recovery;
 use crate::profile::Release;
-use crate::rabbitmq;
 use crate::release::observe::require_permissions_for;
 use crate::release::permissions::RECOVER_PERMISSIONS;
 use crate::release::state::recovery_note::clear_note;
@@ -26,7 +24,6 @@ use crate::text::{mqctl, text};
 use crate::ui::output;
 use crate::ui::prompt::Interactivity;
 use outage::Outage;
-use planner::RecoveryInput;
 use planner::start_first::ForceBootMethod;
 use selection::SelectedStrategy;
 use strategy::tried::TimedOutStrategy;
@@ -37,6 +34,8 @@ pub mod force_boot;
 mod outage;
 mod page;
 pub mod planner;
+mod problem;
+mod profile_line;
 pub mod queues;
 mod reason;
 mod selection;
@@ -153,12 +152,15 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
         return abandon(context, &mut outage);
     }
 
+    let requested_pod =
+        args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());
+    let requested_pod = requested_pod.as_deref();
+    outage.read_queues(context, requested_pod)?;
+
     // The broker to replace may run, or not answer. The plan checks all others.
     if args.strategy == Some(StrategyChoice::Replace) {
-        let names = &outage.release.names;
-        let pod = args.broker.as_deref().map(|broker| names.pod_named(broker));
         let selected =
-            selection::select_requested(&outage, Strategy::Replace, pod, ForceBootMethod::Live)?;
+            selection::select_requested(&outage, Strategy::Replace, requested_pod, ForceBootMethod::Live)?;
         return run_recovery(context, &mut outage, &selected, "recover");
     }
 
@@ -173,15 +175,20 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     }
 
     require_started(&outage.release.profile, &outage.state)?;
+    output::print_status(problem::page(&outage));
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.
     outage.read_volumes(context, args.strategy.is_none())?;
 
-    let requested_pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
-    let options = outage.strategies(requested_pod);
+    let mut options = outage.strategies(requested_pod);
     let shows_menu = context.interactivity == Interactivity::Interactive
         && args.strategy.is_none()
         && !context.globals.dry_run
         && outage.state.recovery().is_none();
+    if shows_menu && !outage.readings.evidence.may_involve_khepri() {
+        options.retain(|option| {
+            !matches!(option.strategy, Strategy::KhepriStandalone | Strategy::Repair)
+        });
+    }
     show_evidence(context, &outage, &options, shows_menu)?;
 
     match selection::select(args, context, &outage, &options)? {
@@ -289,7 +296,9 @@ fn run_recovery(
         outgoing = fetch_outgoing_secrets(context, outage, &secrets)?;
     }
 
-    let mut plan = make_plan(context, outage, selected, command, &outgoing)?;
+    let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
+    let mut plan = outage.plan(selected, command, &outgoing, timeout)?;
+    profile_line::add_to(&mut plan, context, &outage.release.profile)?;
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
     if plan.impact() == Impact::Destructive {
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
@@ -312,49 +321,6 @@ fn run_recovery(
         output::print_status(text!["to finish the recovery: ", recover]);
     }
     Ok(outcome)
-}
-
-/// `outgoing` contains the Secrets that a Helm revision within the recovery would delete.
-fn make_plan(
-    context: &Context,
-    outage: &Outage,
-    selected: &SelectedStrategy,
-    command: &'static str,
-    outgoing: &[String],
-) -> Result<Plan> {
-    let in_progress = outage.recovery_in_progress();
-    let input = RecoveryInput {
-        command,
-        release: &outage.release,
-        state: &outage.state,
-        evidence: &outage.readings.evidence,
-        strategy: selected.strategy,
-        details: &selected.details,
-        force_boot_method: selected.force_boot_method,
-        helper_pods: outage.helper_pods,
-        in_progress: in_progress.as_ref(),
-        missing_secrets: &outage.missing_secrets,
-        outgoing,
-        rotation: outage.rotation,
-        timeout: context.timeout_or(outage.release.profile.timeouts.boot),
-    };
-
-    if selected.abandons {
-        return Ok(planner::abandon::abandon(&input)?);
-    }
-    if selected.strategy == Strategy::Replace {
-        let peer = selected.details.first.first().map_or("", String::as_str);
-        let list = rabbitmq::queues::list(&outage.release.target, peer);
-        let reply = context.tools.run(&list, &SecretStore::default())?;
-        let queues = rabbitmq::queues::read(&reply).map_err(|reason| {
-            Failure::before_changes(
-                ErrorKind::Unreachable,
-                format!("`{peer}` did not report its queues: {reason}"),
-            )
-        })?;
-        return Ok(planner::replace::replace(&input, &queues)?);
-    }
-    Ok(planner::recover(&input)?)
 }
 
 /// Adds the Helm release to the state, and fails if Helm is changing it.

@@ -2,12 +2,14 @@
 //! force-boot`.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::Result;
 
 use super::evidence::saved_readings::SavedReadings;
 use super::page::EvidenceReport;
-use super::planner::save_evidence;
+use super::planner::{self, RecoveryInput, save_evidence};
+use super::selection::SelectedStrategy;
 use super::strategy::tried::TimedOutStrategy;
 use super::strategy::{self, Strategy, StrategyOption};
 use super::volume_reader::{delete_helper_pods, read_unread_volumes};
@@ -16,6 +18,8 @@ use crate::commands::doctor::read_brokers::{BrokerReadings, ReadRequest, read_br
 use crate::commands::doctor::unknown::unknown;
 use crate::context::Context;
 use crate::engine::{Plan, lease};
+use crate::error::{ErrorKind, Failure};
+use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
@@ -47,6 +51,8 @@ pub(crate) struct Outage {
     pub(crate) rotation: Option<UnfinishedRotation>,
     /// Empty unless all brokers run: a stopped one is the problem then.
     pub(crate) health: HealthReport,
+    /// Empty unless a broker can be replaced.
+    queues: ClusterQueues,
     saved: SavedReadings,
 }
 
@@ -101,7 +107,7 @@ impl Outage {
 
         let missing_secrets = fetch_missing_secrets(context, &release, &state)?;
         let rotation = state.secret.as_ref().and_then(UnfinishedRotation::of);
-        Ok(Self { release, state, readings, helper_pods, missing_secrets, rotation, health, saved })
+        Ok(Self { release, state, readings, helper_pods, missing_secrets, rotation, health, queues: ClusterQueues::default(), saved })
     }
 
     /// Reads the volumes that only helper pods can read. The user has to confirm their creation. If
@@ -119,6 +125,26 @@ impl Outage {
             };
             self.readings = read_unread_volumes(context, &request, &self.readings, is_optional)?;
         }
+        Ok(())
+    }
+
+    /// Asks a broker that would stay for the queues, if another one can be replaced.
+    ///
+    /// # Errors
+    /// That broker does not answer.
+    pub(crate) fn read_queues(&mut self, context: &Context, requested_pod: Option<&str>) -> Result<()> {
+        let interrupted = self.recovery_in_progress().filter(|note| note.strategy == Strategy::Replace);
+        let possible = self.evaluate(Strategy::Replace, requested_pod).details.ok();
+        let details = interrupted.map(|note| note.details).or(possible).unwrap_or_default();
+        let Some(peer) = details.first.first() else {
+            return Ok(());
+        };
+
+        let reply = context.tools.run(&queues::list(&self.release.target, peer), &SecretStore::default())?;
+        self.queues = queues::read(&reply).map_err(|reason| {
+            let message = format!("`{peer}` did not report its queues: {reason}");
+            Failure::before_changes(ErrorKind::Unreachable, message)
+        })?;
         Ok(())
     }
 
@@ -146,7 +172,8 @@ impl Outage {
         }
     }
 
-    /// Evaluates each strategy by the evidence, and refuses the one that has already failed.
+    /// Evaluates each strategy by the evidence. Refuses the one that has already failed, and those
+    /// that mqctl cannot plan for this release.
     pub(crate) fn strategies(&self, requested_pod: Option<&str>) -> Vec<StrategyOption> {
         let evidence = &self.readings.evidence;
         let mut options: Vec<StrategyOption> = Strategy::ALL
@@ -155,6 +182,12 @@ impl Outage {
             .collect();
         if let Some(tried) = self.tried() {
             tried.mark_refused(evidence, &self.state.restarting_pods(), &mut options);
+        }
+
+        for option in &mut options {
+            if let Some(failure) = self.planning_failure(option) {
+                option.details = Err(failure.message);
+            }
         }
         options
     }
@@ -172,6 +205,46 @@ impl Outage {
         let pod = requested_pod.or(stranded.map(|pod| pod.name.as_str()));
         strategy::evaluate(strategy, &self.readings.evidence, pod)
             .with_placement(&self.state, &self.release.names)
+    }
+
+    /// Returns why a strategy that the evidence allows cannot be planned.
+    pub(super) fn planning_failure(&self, option: &StrategyOption) -> Option<Failure> {
+        let selected = SelectedStrategy::new(option.strategy, option.details.clone().ok()?);
+        self.plan(&selected, "recover", &[], self.release.profile.timeouts.boot).err()
+    }
+
+    /// `outgoing` contains the Secrets that a Helm revision within the recovery would delete.
+    pub(super) fn plan(
+        &self,
+        selected: &SelectedStrategy,
+        command: &'static str,
+        outgoing: &[String],
+        timeout: Duration,
+    ) -> Result<Plan, Failure> {
+        let in_progress = self.recovery_in_progress();
+        let input = RecoveryInput {
+            command,
+            release: &self.release,
+            state: &self.state,
+            evidence: &self.readings.evidence,
+            strategy: selected.strategy,
+            details: &selected.details,
+            force_boot_method: selected.force_boot_method,
+            helper_pods: self.helper_pods,
+            in_progress: in_progress.as_ref(),
+            missing_secrets: &self.missing_secrets,
+            outgoing,
+            rotation: self.rotation,
+            timeout,
+        };
+
+        if selected.abandons {
+            planner::abandon::abandon(&input)
+        } else if selected.strategy == Strategy::Replace {
+            planner::replace::replace(&input, &self.queues)
+        } else {
+            planner::recover(&input)
+        }
     }
 
     pub(crate) fn report(&self) -> EvidenceReport<'_> {

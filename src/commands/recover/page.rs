@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::evidence::broker_reading::MetadataStore;
-use super::evidence::shutdown_order::{Confidence, ShutdownOrder};
+use super::evidence::shutdown_order::{Confidence, ShutdownOrder, StopRecord};
 use super::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource};
 use super::reason::Reason;
 use crate::kube::target::Target;
@@ -165,12 +165,15 @@ impl EvidenceReport<'_> {
     fn brokers(&self) -> Table {
         let position = match self.evidence.conclusion {
             Conclusion::Khepri(_) => "end of log",
+            Conclusion::Mnesia(_) => "saw stop",
             _ => "saw running",
         };
         let header = ["broker", "state", "store", "last change", position, "read"];
 
         let mut rows = vec![header.map(str::to_owned)];
-        rows.extend(self.evidence.nodes.iter().map(broker_row));
+        rows.extend(
+            self.evidence.nodes.iter().map(|node| broker_row(node, &self.evidence.conclusion)),
+        );
         Table::new(rows)
     }
 
@@ -299,7 +302,7 @@ fn draw_order(order: &ShutdownOrder) -> Vec<String> {
     lines
 }
 
-fn broker_row(node: &BrokerEvidence) -> [String; 6] {
+fn broker_row(node: &BrokerEvidence, conclusion: &Conclusion) -> [String; 6] {
     let Some(reading) = &node.reading else {
         return [&node.pod, &node.state, "-", "-", "-", "no"].map(str::to_owned);
     };
@@ -308,12 +311,16 @@ fn broker_row(node: &BrokerEvidence) -> [String; 6] {
         Some(at) => at.to_string(),
         None => "-".to_owned(),
     };
-    // What decides the order: on Khepri the end of the log, on Mnesia the list of running members.
-    let position = match (reading.raft(), &reading.running_at_shutdown) {
-        (Some(raft), _) => format!("term {}, index {}", raft.term, raft.last_index),
-        (None, Some(pods)) => pods.join(", "),
-        (None, None) => "-".to_owned(),
+    // What decides the order: on Khepri the end of the log, on Mnesia the recorded stops.
+    let position = match (reading.raft(), conclusion) {
+        (Some(raft), _) => vec![format!("term {}, index {}", raft.term, raft.last_index)],
+        (None, Conclusion::Mnesia(order)) => {
+            let own = order.records.iter().filter(|record| record.witness == node.pod);
+            own.map(|record| record.stopped.clone()).collect()
+        }
+        (None, _) => reading.running_at_shutdown.clone().unwrap_or_default(),
     };
+    let position = if position.is_empty() { "-".to_owned() } else { position.join(", ") };
     let origin = match node.origin {
         ReadingSource::Now => "now".to_owned(),
         ReadingSource::Kept => format!("first at {}", reading.taken),
@@ -334,6 +341,15 @@ fn order_facts(order: &ShutdownOrder, why: String, nodes: &[BrokerEvidence]) -> 
     };
 
     let mut facts = vec![Fact::new("newest", newest), Fact::new("why", why)];
+    for StopRecord { witness, stopped, at, place } in &order.records {
+        if order.newest.contains(witness) {
+            let time = at.map(|at| format!(" at {at}")).unwrap_or_default();
+            facts.push(Fact::new(
+                "record",
+                format!("{witness} saw {stopped} stop{time}, in {place}"),
+            ));
+        }
+    }
     if !order.contradictions.is_empty() {
         let pairs =
             order.contradictions.iter().map(|(first, then)| format!("{first} before {then}"));

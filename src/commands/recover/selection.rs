@@ -4,9 +4,11 @@ use anyhow::Result;
 
 use super::outage::Outage;
 use super::planner::start_first::ForceBootMethod;
-use super::strategy::table::{self, EXPLANATION, last_resort, rebuild_hint};
-use super::strategy::{Strategy, StrategyDetails, StrategyOption, recommended};
-use super::{RecoverArgs, StrategyChoice, make_plan};
+use super::strategy::table::{self, explanation, last_resort, rebuild_hint};
+use super::strategy::{
+    Strategy, StrategyDetails, StrategyOption, evaluate_all, recommended,
+};
+use super::{RecoverArgs, StrategyChoice};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::release::state::recovery_note::RecoveryInProgress;
@@ -144,11 +146,12 @@ fn ask(
         match choice - allowed.len() {
             0 => {
                 output::print_status_always(table::page(options, false));
-                output::print_prose(EXPLANATION, Stream::Stderr);
+                output::print_prose(explanation(&outage.readings.evidence), Stream::Stderr);
             }
             1 => {
                 let selected = select_if_allowed(outage, best)?;
-                let plan = make_plan(context, outage, &selected, "recover", &[])?;
+                let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
+                let plan = outage.plan(&selected, "recover", &[], timeout)?;
                 output::print_status_verbatim(&plan.commands_in_text());
             }
             _ => return Ok(None),
@@ -180,6 +183,13 @@ fn require_recommended<'a>(
 ) -> Result<&'a StrategyOption, Failure> {
     if let Some(best) = recommended(options) {
         return Ok(best);
+    }
+
+    // The planner's error has hints that the table of strategies lacks.
+    let by_evidence = evaluate_all(&outage.readings.evidence, None);
+    if let Some(failure) = recommended(&by_evidence).and_then(|best| outage.planning_failure(best))
+    {
+        return Err(failure);
     }
 
     let name = &outage.release.profile.name;

@@ -168,6 +168,13 @@ fn keep_on_one_line(key: &str, field: &mut Value) {
     }
 }
 
+/// Returns the storage class of a `PersistentVolume` that a new claim can get.
+pub(crate) fn class_of_available_volume(object: &Value) -> Option<&str> {
+    let is_available =
+        kind(object) == "PersistentVolume" && object["status"]["phase"] == "Available";
+    object["spec"]["storageClassName"].as_str().filter(|_| is_available)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

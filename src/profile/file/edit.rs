@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::profile::shortcuts::is_version;
 use crate::system::yaml::{self, Document};
+use crate::text::profile_fields;
 
 pub(crate) fn with_replicas(text: &str, replicas: u32) -> Option<String> {
     with_field(text, &["replicas"], replicas.into())
@@ -21,8 +22,21 @@ pub(crate) fn with_tag(text: &str, tag: &str) -> Option<String> {
     with_field(text, &["version"], version.into())
 }
 
-/// Returns `None` if the text is not a profile, or if the change would affect another field. Only a
-/// field at the top level can be added.
+/// Applies a line for the profile, such as `values: {podManagementPolicy: Parallel}`.
+pub(crate) fn with_setting(text: &str, setting: &str) -> Option<String> {
+    let fields = profile_fields(setting)?;
+
+    let mut changed = text.to_owned();
+    for (path, value) in yaml::walk(&fields) {
+        if !value.is_object() {
+            let path: Vec<&str> = path.iter().map(String::as_str).collect();
+            changed = with_field(&changed, &path, value.clone())?;
+        }
+    }
+    Some(changed)
+}
+
+/// Returns `None` if the text is not a profile, or if the change would affect another field.
 fn with_field(text: &str, path: &[&str], value: Value) -> Option<String> {
     let document = yaml::read(text).ok()?;
     let key = path.last()?;
@@ -35,22 +49,51 @@ fn with_field(text: &str, path: &[&str], value: Value) -> Option<String> {
     let mut changed = text.to_owned();
     if document.place(path).is_some() {
         changed.replace_range(value_range(text, &document, path)?, &written);
-    } else if let Some(range) = commented_default(text, key) {
+    } else if let Some(range) = commented_default(text, key).filter(|_| path.len() == 1) {
         changed.replace_range(range, &format!("\n{key}: {written}  "));
     } else {
-        let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
-        let field = if is_json {
-            format!("\"{key}\": {written}, ")
-        } else {
-            format!("{key}: {written}{line_end}")
-        };
-        changed.insert_str(offset(text, document.key_place(&["namespace"])?)?, &field);
+        let (start, field) = new_field(text, &document, path, &value)?;
+        changed.insert_str(start, &field);
     }
 
     // The edit works on text, so mqctl reads the result and checks that nothing else has changed.
     let mut expected = document.value;
     *path.iter().fold(&mut expected, |parent, key| &mut parent[*key]) = value;
     (yaml::read(&changed).ok()?.value == expected).then_some(changed)
+}
+
+/// Returns the byte offset and the text for a field that the profile lacks. The field goes before
+/// the other keys of the deepest mapping that exists; at the top level, before `namespace`.
+fn new_field(
+    text: &str,
+    document: &Document,
+    path: &[&str],
+    value: &Value,
+) -> Option<(usize, String)> {
+    let depth = (0..path.len()).rfind(|depth| document.place(&path[..*depth]).is_some())?;
+    let (parent, missing) = path.split_at(depth);
+    let (key, below) = missing.split_first()?;
+    let value = below.iter().rfold(value.clone(), |value, key| json!({*key: value}));
+
+    let siblings =
+        parent.iter().fold(&document.value, |mapping, key| &mapping[*key]).as_object()?;
+    let place_of = |key: &str| document.key_place(&[parent, &[key]].concat());
+    let next = match parent {
+        [] => place_of("namespace")?,
+        _ => siblings.keys().filter_map(|key| place_of(key)).min()?,
+    };
+
+    let start = offset(text, next)?;
+    let is_in_braces = text[offset(text, document.place(parent)?)?..].starts_with('{');
+    let field = if text.trim_start().starts_with('{') {
+        format!("\"{key}\": {value}, ")
+    } else if is_in_braces {
+        format!("{key}: {}, ", yaml::flow(&value))
+    } else {
+        let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+        format!("{key}: {}{line_end}{}", yaml::flow(&value), " ".repeat(next.1 - 1))
+    };
+    Some((start, field))
 }
 
 /// Returns the bytes of a scalar, including its quotes.
@@ -107,7 +150,7 @@ mod tests {
         ] {
             assert_eq!(with_replicas(text, 5).as_deref(), Some(expected));
         }
-        assert_eq!(with_replicas("  namespace: q\n", 5), None);
+        assert_eq!(with_replicas("replicas: 3\n- namespace\n", 5), None);
     }
 
     #[test]

@@ -55,14 +55,12 @@ shrink_quorum_queues(_Input) ->
     ok.
 
 
-%% Khepri routes messages through tables called projections, whose names differ between versions. A broker registers its
-%% own only in a new store, so in a store that 4.3 has made, 4.0 finds no binding of a direct exchange (seen on 4.0.5).
+%% Khepri routes messages through tables called projections, whose names differ between versions. In a store that 4.3 has
+%% made, an older broker finds no binding of a direct exchange until it has its own (seen on 4.0.5).
 -spec register_projections(map()) -> ok.
 register_projections(_Input) ->
-    case mqctl_versions:uses_khepri() =:= true andalso erlang:function_exported(rabbit_khepri, register_projections, 0) of
-        true -> ok = rabbit_khepri:register_projections();
-        false -> ok
-    end.
+    mqctl_versions:uses_khepri() =:= true orelse mqctl_errors:fail("the broker does not use Khepri"),
+    ok = mqctl_versions:register_projections().
 
 
 %% A member that runs counts as forgotten: an earlier recovery was killed after it had joined again.

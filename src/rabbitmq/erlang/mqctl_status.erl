@@ -7,7 +7,7 @@
 -spec read(map()) -> map().
 read(#{<<"details">> := Details} = Input) ->
     IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
-    Always = [node, version, khepri, members, isPaused, alarms, memory, memoryLimit, diskFree, uptime],
+    Always = [node, version, khepri, members, isPaused, alarms, memory, memoryLimit, watermark, diskFree, diskLimit, uptime],
     Credentials = [authBackends, cookie, cookieFile, login],
     WhileRunning = [flagsOff, users, serving | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
 
@@ -36,6 +36,10 @@ fact(memory, _) ->
     integer(vm_memory_monitor:get_process_memory());
 fact(memoryLimit, _) ->
     integer(vm_memory_monitor:get_total_memory());
+fact(watermark, _) ->
+    integer(vm_memory_monitor:get_memory_limit());
+fact(diskLimit, _) ->
+    integer(rabbit_disk_monitor:get_disk_free_limit());
 fact(diskFree, _) ->
     integer(rabbit_disk_monitor:get_disk_free());
 fact(uptime, _) ->

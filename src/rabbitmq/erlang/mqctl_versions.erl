@@ -3,7 +3,7 @@
 
 -export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_folder/0, forget/2, join/1]).
 -export([durable_queues/0, member_brokers/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
--export([can_shrink_raft_cluster/0, setting_aliases/1]).
+-export([can_shrink_raft_cluster/0, register_projections/0, setting_aliases/1]).
 
 
 -spec members() -> [node()].
@@ -119,6 +119,17 @@ delete_stream_member(Stream, Broker) ->
 -spec can_shrink_raft_cluster() -> boolean().
 can_shrink_raft_cluster() ->
     erlang:function_exported(ra_server_proc, force_shrink_members_to_current_member, 1).
+
+
+%% RabbitMQ 4.0 and 4.1 may register their projections only in a new store. All other versions do it at each boot, and do
+%% not export the function.
+-spec register_projections() -> ok | {error, term()}.
+register_projections() ->
+    case rabbit_misc:version() of
+        "4.0." ++ _ -> rabbit_khepri:register_projections();
+        "4.1." ++ _ -> rabbit_khepri:register_projections();
+        _ -> ok
+    end.
 
 
 %% A renamed setting keeps its old name as an alias, such as `channel_max` in RabbitMQ 4.3.

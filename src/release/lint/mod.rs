@@ -14,6 +14,7 @@ use crate::ui::page::Page;
 use manifests::Workload;
 
 pub use manifests::Manifests;
+pub(crate) use probe::needs_booted_broker;
 pub(crate) use rules::{probe_fix, publishing, survived};
 
 mod credentials;

@@ -14,7 +14,7 @@ const VM_PORTS: [&str; 4] = ["4369", "25672", "epmd", "dist"];
 
 /// Whether the probe fails while the broker waits for its peers. An unknown probe counts as one
 /// that does not.
-pub(super) fn needs_booted_broker(container: &Container, probe: &Probe) -> bool {
+pub(crate) fn needs_booted_broker(container: &Container, probe: &Probe) -> bool {
     match probe.port() {
         Some(port) => !VM_PORTS.contains(&container.resolve_port(port)),
         None => BOOTED_CHECKS.iter().any(|word| probe.command().contains(word)),

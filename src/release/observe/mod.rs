@@ -32,6 +32,9 @@ mod query;
 pub(crate) fn fetch_state(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
     let mut state = query.fetch_with(tools, query.usual_query())?;
     if state.storage_class == Existence::Missing {
+        state.storage_class = volumes_of_class(tools, query)?;
+    }
+    if state.storage_class == Existence::Missing {
         state.storage_classes = storage_classes(tools, &query.release.target)?;
     }
     Ok(state)
@@ -189,6 +192,22 @@ pub(crate) fn secret_in_cluster(
 ) -> Result<Option<SecretStore>> {
     let secret = if_permitted(fetch_object(tools, target, format!("secret/{name}")))?;
     Ok(secret.as_ref().map(read_secret))
+}
+
+/// Finds out whether each broker can get a volume that was created by hand. Kubernetes binds such a
+/// volume by the name of its class, and needs no StorageClass for that.
+fn volumes_of_class(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Existence> {
+    let Release { profile, target, .. } = query.release;
+    let reply =
+        tools.run(&kubectl::list_all(target, "persistentvolumes"), &SecretStore::default())?;
+    if !reply.success() {
+        return Ok(Existence::Unknown);
+    }
+
+    let volumes = kubectl::items(&reply);
+    let classes = volumes.iter().filter_map(objects::class_of_available_volume);
+    let available = classes.filter(|class| Some(*class) == query.storage_class).count();
+    Ok(if available >= profile.replicas as usize { Existence::Present } else { Existence::Missing })
 }
 
 /// Fetches the names of all StorageClasses for an error message. Returns nothing if they cannot be

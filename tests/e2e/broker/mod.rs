@@ -262,7 +262,11 @@ fn members(caller: &Caller<'_>) {
 
     caller.call(Function::AwaitDispensable, json!({"size": 1}));
     caller.call(Function::RequireForgotten, json!({"broker": "rabbit@gone"}));
-    caller.call(Function::RegisterProjections, json!({}));
+    if caller.call(Function::ReadEvidence, json!({}))["khepri"] == true {
+        caller.call(Function::RegisterProjections, json!({}));
+    } else {
+        caller.assert_fails(Function::RegisterProjections, json!({}), "does not use Khepri");
+    }
     caller.call(Function::ShrinkStreams, json!({"lost": ["rabbit@gone"]}));
     caller.call(Function::VerifyStreams, json!({}));
 

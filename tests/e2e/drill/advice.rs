@@ -15,7 +15,7 @@ pub(super) struct Advised {
     transcript: String,
 }
 
-/// A part of a fix or a hint.
+/// The hint of a command that has failed.
 enum Step<'a> {
     Command(&'a str),
     /// Lines for the profile, such as `values: {podManagementPolicy: Parallel}`.
@@ -51,14 +51,16 @@ impl Advised {
     }
 
     /// Takes the steps of a fix of `doctor` in their order.
-    pub(super) fn follow(&mut self, world: &mut World, fix: &str) {
+    pub(super) fn follow(&mut self, world: &mut World, finding: &Value) {
+        let fix = finding["fix"].as_str().expect("a fix");
         self.transcript += &format!("fix: {fix}\n");
 
-        for step in fix.split(", then: ").flat_map(|part| part.split("; then ")) {
-            match Step::parse(step) {
-                Step::Command(command) => drop(self.execute(world, command)),
-                Step::Setting(fields) => world.add_fields(fields),
-                Step::Manual => {}
+        for step in finding["steps"].as_array().expect("steps") {
+            if let Some(command) = step["command"].as_str() {
+                assert!(fix.contains(command), "`{command}` is not printed in: {fix}");
+                self.execute(world, command);
+            } else {
+                world.add_fields(step["profile"].as_object().expect("fields").clone());
             }
         }
     }

@@ -143,7 +143,7 @@ impl Release {
     }
 
     fn follow_fix(&mut self, finding: &Value) {
-        self.advised.follow(&mut self.world, finding["fix"].as_str().expect("a fix"));
+        self.advised.follow(&mut self.world, finding);
         self.fixed.push(finding.clone());
     }
 

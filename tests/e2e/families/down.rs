@@ -1,7 +1,5 @@
 //! All brokers are down while the release is not yet, or not any more, as the profile describes it.
 
-use serde_json::json;
-
 use super::plain_helm::{self, PASSWORD, assert_hidden};
 use crate::harness::environment::Helm;
 use crate::harness::family::Family;
@@ -55,9 +53,8 @@ fn down(world: &mut World) {
 
     // A recovery leaves the StatefulSet `Parallel`. Helm 4 cannot remove the fields that `deadlock`
     // has applied.
-    world.mqctl(&["plan", NAME]).assert_stderr(&["hint: values: {podManagementPolicy: Parallel}"]);
     world.read_profile();
-    world.set_field("/values/podManagementPolicy", json!("Parallel"));
+    assert_eq!(world.profile["values"]["podManagementPolicy"], "Parallel");
     world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset"]).expect(0);
     world.mqctl(&["credentials", "verify", NAME]).expect(0);
 }

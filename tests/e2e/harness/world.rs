@@ -58,6 +58,7 @@ impl World {
 
     /// Adds fields to the profile on disk, like a person who pastes a hint into it.
     pub(crate) fn add_fields(&mut self, fields: Map<String, Value>) {
+        self.read_profile();
         merge(&mut self.profile, Value::Object(fields));
         self.write_profile();
     }

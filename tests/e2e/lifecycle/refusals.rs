@@ -38,6 +38,22 @@ fn storage_class(helm: Helm) {
         );
     }
     world.assert_nothing_changed();
+
+    // A volume that was created by hand needs no StorageClass.
+    let name = world.namespace.0.clone();
+    let spec = json!({"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"],
+        "storageClassName": name, "hostPath": {"path": "/tmp/by-hand"}});
+    let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec});
+    let file = world.root().join("volume.json");
+    std::fs::write(&file, volume.to_string()).expect("a manifest");
+    world.namespace.kubectl(&["create", "--filename", &file.to_string_lossy()]);
+    let volume = format!("persistentvolume/{name}");
+    world.namespace.kubectl(&["wait", "--for=jsonpath={.status.phase}=Available", &volume]);
+
+    world.set_field("/storage/class", name.into());
+    let planned = world.mqctl(&["plan", NAME]);
+    world.namespace.kubectl(&["delete", &volume]);
+    planned.expect(0);
 }
 
 fn other_context(helm: Helm) {

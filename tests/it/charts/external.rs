@@ -216,8 +216,7 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
     let world = locked("stable", "");
     assert_snapshot!(abbreviate(&story(&world.run(&AUTO).assert_exit(0))), @r#"
     prodmq is back.   mqctl status prodmq
-    the StatefulSet is Parallel now; to keep it so, add to profiles/prodmq.yaml
-        values: {podManagementPolicy: Parallel}
+    the StatefulSet is Parallel now; commit the change of profiles/prodmq.yaml
     recovery strategies
       1   start all together   loses nothing   about 30 s   recommended
       -   newest-first        refused: on Khepri the order does not matter
@@ -227,7 +226,8 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
       -   repair              refused: no broker runs without its metadata
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 4 to change, 0 to destroy
+    test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
+       0.0s profiles/prodmq.yaml written
        0.0s Service prodmq-headless publishes pods that are not ready
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s StatefulSet prodmq is Parallel
@@ -250,19 +250,19 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
 fn suggests_only_settings_that_mqctl_does_not_set_itself() {
     let run = locked("bitnami", "").run(&AUTO).assert_exit(0);
     assert!(!story(&run).contains("publishNotReadyAddresses"), "{run}");
-    assert!(!run.stdout.contains("to keep it so"), "{run}");
+    assert!(!run.stdout.contains("Parallel now"), "{run}");
     let other_tag = locked("bitnami", "");
     let latest = profile("bitnami", "").replace("4.3.6-management", "latest");
     other_tag.profile("prodmq", &latest);
     let run = other_tag.run(&AUTO).assert_exit(0);
-    let line = "add to profiles/prodmq.yaml\n    values: {podManagementPolicy: Parallel}";
+    let line = "commit the change of profiles/prodmq.yaml";
     assert!(run.stdout.contains(line), "nobody knows which broker that is: {run}");
 }
 
 #[test]
 fn suggests_no_setting_that_the_profile_has() {
     let run = locked("stable", ", podManagementPolicy: Parallel").run(&AUTO).assert_exit(0);
-    assert!(!run.stdout.contains("to keep it so"), "{run}");
+    assert!(!run.stdout.contains("Parallel now"), "{run}");
 }
 
 /// The StatefulSet after a recovery.

@@ -99,7 +99,9 @@ fn explains_one_code() {
       the volumes, and the pods would stay Pending.
 
     How mqctl knows
-      It asks the API server for the StorageClass, if the release has no volumes yet.
+      It asks the API server for the StorageClass, if the release has no volumes yet. A class
+      without a StorageClass is accepted if an Available PersistentVolume has it for each broker, or if
+      you may not list the PersistentVolumes.
 
     Why it matters
       Nothing is lost. But the class of a StatefulSet or claim is immutable. A claim with a wrong class
@@ -209,7 +211,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::Immutable => {
             return Some(upgrade::changed(&upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL));
         }
-        ErrorCode::NotWhole => return Some(with_an_alarm(&upgrade::more_memory())),
+        ErrorCode::NotWhole => return Some(with_a_missing_member(&upgrade::more_memory())),
         ErrorCode::Unfinished => {
             let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
             let unfinished =
@@ -346,9 +348,9 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
     Some(installed.run(&["install", "prodmq", "--yes", "--context", "test"]))
 }
 
-fn with_an_alarm(world: &World) -> Transcript {
+fn with_a_missing_member(world: &World) -> Transcript {
     let mut answer = objects::broker_status("prodmq-1");
-    answer["alarms"] = serde_json::json!(["memory"]);
+    answer["up"] = serde_json::json!(["rabbit@prodmq-1"]);
     world.object("answer.prodmq-1", &answer);
     world.run(&INSTALL)
 }

@@ -402,3 +402,74 @@ fn warns_about_an_unavailable_image_of_running_brokers() {
         gone.page()
     );
 }
+
+/// The first pod of an `OrderedReady` StatefulSet began to wait two seconds ago.
+fn first_seconds_of_the_wait(store: &str, probe: &str) -> Scenario {
+    let (recording, message) = match store {
+        "Mnesia" => (
+            "mnesia-orderedready-deadlock",
+            "Waiting for Mnesia tables for 30000 ms, 9 retries left",
+        ),
+        _ => ("khepri-orderedready-alone", "starting Ra system: coordination in directory: /x"),
+    };
+    let mut scenario = recorded(recording);
+    let answer = scenario.probes[0].clone();
+    boots(&mut scenario, 0, 8);
+    scenario.probes[0] = answer;
+
+    let time = at(&scenario, -2).replace('T', " ").replace('Z', ".000000+00:00");
+    scenario.logs[0] = format!("{time} [info] <0.1.0> {message}");
+    scenario.pod(0)["spec"]["containers"][0]["readinessProbe"] =
+        json!({"exec": {"command": ["rabbitmq-diagnostics", probe]}});
+    scenario
+}
+
+#[test]
+fn names_the_deadlock_of_ordered_pods_at_once() {
+    for (store, code) in [("Mnesia", ErrorCode::BootMnesia), ("Khepri", ErrorCode::KhepriLeader)] {
+        let deadlock = first_seconds_of_the_wait(store, "check_running");
+        assert_eq!(deadlock.codes().first(), Some(&code), "{}", deadlock.page());
+
+        // This probe succeeds while the broker waits, so Kubernetes creates the other pods.
+        let ready_early = first_seconds_of_the_wait(store, "ping");
+        assert!(!ready_early.codes().contains(&code), "{}", ready_early.page());
+    }
+
+    let mut stopped_last = first_seconds_of_the_wait("Mnesia", "check_running");
+    stopped_last.answers(r#""downs":[]"#, r#""downs":["rabbit@rmq-1","rabbit@rmq-2"]"#);
+    assert!(!stopped_last.codes().contains(&ErrorCode::BootMnesia), "{}", stopped_last.page());
+}
+
+#[test]
+fn prints_the_domain_of_the_cluster_if_the_names_have_another() {
+    let search = "search rabbitmq.svc.corp.test svc.corp.test corp.test\n";
+    let mut scenario = recorded("healthy-mnesia");
+    boots(&mut scenario, 2, 10);
+    scenario.logs[2] =
+        "ERROR: epmd error for host rmq-2.rmq-headless.rabbitmq.svc.cluster.local: nxdomain".into();
+    assert_eq!(scenario.codes(), [], "the domain is unknown, and the pod is young");
+
+    let mut probed = recorded("healthy-mnesia");
+    probed.answers("@@ vms", &format!("@@ resolver\n{search}\n@@ vms"));
+    boots(&mut probed, 2, 10);
+    probed.logs[2].clone_from(&scenario.logs[2]);
+    scenario.pod(2)["status"]["initContainerStatuses"] = json!([{"name": "start-gate", "state": {"terminated": {"exitCode": 0, "message": search}}}]);
+
+    for page in [scenario.page(), probed.page()] {
+        assert!(page.contains("fix:   values: {clusterDomain: corp.test}  "), "{page}");
+    }
+}
+
+#[test]
+fn accepts_a_log_of_a_crashed_broker_without_a_last_line_break() {
+    let mut scenario = recorded("healthy-mnesia");
+    waits(&mut scenario, 2, "CrashLoopBackOff", "");
+    let world = scenario.world();
+    world.write(
+        "cluster/log.rmq-2",
+        "[pod/rmq-2/rabbitmq] Crash dump is being written to: erl_crash.dump...",
+    );
+
+    let report = world.run(&["doctor", "rmq", "-o", "json"]).json();
+    assert_eq!(report["failedReads"], json!([]));
+}

@@ -1,5 +1,6 @@
 //! `mqctl doctor` and its output for users, programs and pipelines.
 
+mod alarms;
 pub mod causes;
 pub mod findings;
 mod force_boot_leftovers;
@@ -259,6 +260,11 @@ fn prints_findings_as_json() {
             ],
             "risk": "none; but deleting such a queue loses its messages",
             "severity": "error",
+            "steps": [
+              {
+                "command": "mqctl status prodmq"
+              }
+            ],
             "subjects": [
               "orders"
             ]
@@ -273,6 +279,11 @@ fn prints_findings_as_json() {
         ],
         "risk": "none",
         "severity": "error",
+        "steps": [
+          {
+            "command": "mqctl install prodmq"
+          }
+        ],
         "subjects": [
           "prodmq-2"
         ]

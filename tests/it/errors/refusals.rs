@@ -165,6 +165,28 @@ fn installs_without_permission_to_read_the_namespace() {
 }
 
 #[test]
+fn accepts_a_class_that_enough_available_volumes_have() {
+    let world = World::new();
+    world.profile("prodmq", &format!("{PROFILE}storage: {{class: by-hand}}\n"));
+    let add_volume = |name: &str, phase: &str| {
+        let mut volume = objects::named("PersistentVolume", name);
+        volume["spec"]["storageClassName"] = "by-hand".into();
+        volume["status"]["phase"] = phase.into();
+        world.object(&format!("persistentvolume.{name}"), &volume);
+    };
+
+    add_volume("a", "Available");
+    add_volume("b", "Available");
+    add_volume("c", "Bound");
+    assert!(refused(&world.run(&INSTALL), 78).contains("no StorageClass `by-hand`"));
+
+    add_volume("d", "Available");
+    let run = world.run(&["check", "prodmq"]);
+    assert!(run.stdout.contains("StorageClass `by-hand` exists"), "{run}");
+    world.run(&INSTALL).assert_exit(0);
+}
+
+#[test]
 fn rejects_an_unknown_storage_class() {
     let world = World::new();
     world.object("storageclass.fast", &objects::named("StorageClass", "fast"));

@@ -13,7 +13,7 @@ fn reports_an_unreachable_cluster() {
     let words = "The connection to the server 10.0.0.1:6443 was refused - did you specify the right host or port?";
     world.respond("kubectl *", 1, "", words);
     let run = world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
-    assert_snapshot!(abbreviate(&run), @r"
+    assert_snapshot!(abbreviate(&run), @"
     $ mqctl init prodmq --yes   [exit 0]
     stdout | profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
     stderr | test/rabbitmq/prodmq: init: 3 to change, 0 to destroy
@@ -22,7 +22,7 @@ fn reports_an_unreachable_cluster() {
     stderr |    0.0s profiles/.gitignore written
     stderr |    0.0s prodmq.secrets.yaml written
     1. reads helm version --short
-    2. reads kubectl TARGET get namespaces,storageclasses --output json
+    2. reads kubectl TARGET get namespaces,storageclasses,persistentvolumes --output json
     3. reads kubectl TARGET version --output json
     wrote work/profiles/.gitignore (644)
     wrote work/profiles/prodmq.secrets.yaml (600)
@@ -81,7 +81,7 @@ fn reports_what_an_install_would_need() {
         old.stdout.contains("warning: `helm` is v2.17.0+ga690bad; mqctl needs 3.8 to 4.x"),
         "{old}"
     );
-    let none = told("kubectl * namespaces,storageclasses *", 0, r#"{"items":[]}"#, "", &[]);
+    let none = told("kubectl * namespaces,storageclasses,* *", 0, r#"{"items":[]}"#, "", &[]);
     assert!(
         none.stdout.contains("the cluster has no default StorageClass; available: none"),
         "{none}"

@@ -117,6 +117,27 @@ fn refuses_a_restart_that_costs_a_queue_its_majority() {
 }
 
 #[test]
+fn restarts_a_single_broker_with_a_quorum_queue() {
+    let world = World::installed();
+    let mut set = objects::stateful_set(1, "d");
+    set["spec"]["replicas"] = 1.into();
+    for file in ["cluster", "chart"] {
+        world.write(&format!("{file}/statefulset.prodmq"), &set.to_string());
+        let mut status = objects::broker_status("prodmq-0");
+        status["members"] = json!(brokers(&[0]));
+        status["up"] = json!(brokers(&[0]));
+        world.write(&format!("{file}/answer.prodmq-0"), &status.to_string());
+    }
+    let cluster = json!({"brokers": brokers(&[0]), "running": brokers(&[0]), "silent": [],
+        "stoppedVhosts": [], "queues": [queue("orders", "quorum", &[0], &[0])]});
+    world.answer(QUEUES, &cluster);
+
+    let run = world.run(&RESTART).assert_exit(0);
+    assert!(run.stderr.contains("quorum queues and streams are unavailable"), "{run}");
+    assert_eq!(deleted_pods(&run), ["prodmq-0"]);
+}
+
+#[test]
 fn refuses_a_restart_if_the_queues_are_unknown() {
     let silent = answer(&[0, 2], &[]).replace(r#""silent":[]"#, r#""silent":["rabbit@prodmq-1"]"#);
     for (code, stdout) in [(124, ""), (0, "mqctl {\"brokers\":"), (0, &silent)] {

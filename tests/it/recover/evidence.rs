@@ -75,13 +75,15 @@ fn finds_the_last_stopped_broker_from_pods_and_volumes() {
 
       prodmq-0 ──► prodmq-1 ──► prodmq-2
 
-      broker     state                                            store    last change            saw running                    read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
-      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-1, prodmq-2             now
-      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-2                       now
+      broker     state                                            store    last change            saw stop             read
+      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -                    now
+      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0             now
+      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1   now
 
       newest        prodmq-2: certain
       why           it recorded the stop of all other brokers
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
+      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z, in LATEST.LOG
       all at once   starting all brokers together loads the newest copy
       helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again
     test / rabbitmq / prodmq     read the volumes of prodmq-1, prodmq-2 through helper pods
@@ -279,13 +281,15 @@ fn reports_a_tie() {
 
       prodmq-0 ──► prodmq-1 ··· prodmq-2
 
-      broker     state                                            store    last change            saw running                    read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
-      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-1, prodmq-2             now
-      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-1, prodmq-2             now
+      broker     state                                            store    last change            saw stop   read
+      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -          now
+      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
+      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
 
       newest        prodmq-1 or prodmq-2: a tie
       why           none of them recorded the stop of the others
+      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
       all at once   starting all brokers together loads the copy of prodmq-0: queues and users declared after it stopped would be lost
       helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again
     ");
@@ -313,13 +317,15 @@ fn keeps_the_saved_evidence_if_the_files_change() {
 
       prodmq-0 ──► prodmq-1 ──► prodmq-2
 
-      broker     state                                            store    last change            saw running                    read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   first at 2026-11-22T11:00:00Z
-      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-1, prodmq-2             first at 2026-11-22T11:00:00Z; rewritten since
-      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-2                       first at 2026-11-22T11:00:00Z; rewritten since
+      broker     state                                            store    last change            saw stop             read
+      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -                    first at 2026-11-22T11:00:00Z
+      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0             first at 2026-11-22T11:00:00Z; rewritten since
+      prodmq-2   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1   first at 2026-11-22T11:00:00Z; rewritten since
 
       newest        prodmq-2: certain
       why           it recorded the stop of all other brokers
+      record        prodmq-2 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
+      record        prodmq-2 saw prodmq-1 stop at 2026-11-22T08:54:10Z, in LATEST.LOG
       all at once   starting all brokers together loads the newest copy
       helper pods   prodmq-mqctl-reader-1, prodmq-mqctl-reader-2: created to read volumes, deleted again
     ");

@@ -30,6 +30,38 @@ pub fn stopped(chart: &str) -> World {
 }
 
 #[test]
+fn counts_the_restarts_after_the_force_boot() {
+    let run = stopped("stable").run(&[&FORCE[..], &["--dry-run"]].concat()).assert_exit(0);
+    assert!(run.stderr.contains("about 330 s"), "{run}");
+    assert!(run.stdout.contains("all brokers may restart, one by one"), "{run}");
+}
+
+#[test]
+fn writes_the_policy_into_the_profile_and_keeps_its_layout() {
+    let cases = [
+        ("values: {fullnameOverride: prodmq}\n", "{podManagementPolicy: Parallel, fullname"),
+        (
+            "values:\n  # why\n  fullnameOverride: prodmq\n",
+            "  # why\n  podManagementPolicy: Parallel\n  fullnameOverride:",
+        ),
+        (
+            "values:\n  fullnameOverride: prodmq\n  podManagementPolicy: OrderedReady # why\n",
+            "Policy: Parallel # why\n",
+        ),
+    ];
+    for (values, expected) in cases {
+        let world = stopped("stable");
+        let file = "work/profiles/prodmq.yaml";
+        let old = std::fs::read_to_string(world.path(file)).unwrap();
+        world.write(file, &format!("{}{values}", old.split_once("values:").unwrap().0));
+        let run = world.run(&FORCE).assert_exit(0);
+
+        let profile = std::fs::read_to_string(world.path(file)).unwrap();
+        assert!(profile.contains(expected), "{profile}\n{run}");
+    }
+}
+
+#[test]
 fn keeps_the_version_of_the_pods() {
     let world = stopped("stable");
     for name in objects::PODS {
@@ -66,15 +98,21 @@ fn resets_the_force_boot_value_of_the_chart() {
     let world = stopped("stable");
     assert_snapshot!(abbreviate(&story(&world.run(&FORCE).assert_exit(0))), @r#"
     prodmq is back.   mqctl status prodmq
-    the StatefulSet is Parallel now; to keep it so, add to profiles/prodmq.yaml
-        values: {podManagementPolicy: Parallel}
     copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    (the strategies if prodmq-1 and prodmq-2 tie, with --broker prodmq-2)
+    the StatefulSet is Parallel now; commit the change of profiles/prodmq.yaml
+    recovery strategies
+      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing that prodmq-2 knew   about 60 s    recommended
+      2   force boot of prodmq-2, then the others              what only other brokers knew       about 330 s
+      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
+      -   forget              refused: no volume is lost
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: force-boot: 8 to change, 1 to destroy
+    test/rabbitmq/prodmq: force-boot: 9 to change, 1 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
+       0.0s profiles/prodmq.yaml written
        0.0s folders copied
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back

@@ -22,10 +22,10 @@ fn helper_pods_need_consent() {
 
       prodmq-0 ··· prodmq-1 ··· prodmq-2
 
-      broker     state                                            store    last change            saw running                    read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
-      prodmq-1   not created yet                                  -        -                      -                              no
-      prodmq-2   not created yet                                  -        -                      -                              no
+      broker     state                                            store    last change            saw stop   read
+      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -          now
+      prodmq-1   not created yet                                  -        -                      -          no
+      prodmq-2   not created yet                                  -        -                      -          no
 
       newest        prodmq-0 or prodmq-1 or prodmq-2: a tie
       why           prodmq-1, prodmq-2 may be newer and could not be read

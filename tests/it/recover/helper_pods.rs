@@ -236,13 +236,14 @@ fn treats_a_lost_volume_as_empty() {
       prodmq-0 ──► prodmq-1
       prodmq-2 ···     when it stopped is unknown
 
-      broker     state                                            store    last change            saw running                    read
-      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   prodmq-0, prodmq-1, prodmq-2   now
-      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-1, prodmq-2             now
-      prodmq-2   not created yet                                  blank    -                      -                              now
+      broker     state                                            store    last change            saw stop   read
+      prodmq-0   waiting for tables of its peers (9 tries left)   Mnesia   2026-11-22T08:55:00Z   -          now
+      prodmq-1   not created yet                                  Mnesia   2026-11-22T08:55:00Z   prodmq-0   now
+      prodmq-2   not created yet                                  blank    -                      -          now
 
       newest        prodmq-1: likely
       why           no broker recorded its stop, but the evidence of another broker is missing
+      record        prodmq-1 saw prodmq-0 stop at 2026-11-22T08:53:20Z, in LATEST.LOG
       all at once   not before the lost member is forgotten: it may start as a separate, empty broker
       blank         prodmq-2: its volume is empty; prodmq-0, prodmq-1 still list it as a member
       helper pods   prodmq-mqctl-reader-1: created to read volumes, deleted again

@@ -9,7 +9,7 @@ use crate::harness::world::{PROFILE, World};
 use crate::recover::evidence::waiting;
 use crate::recover::repair::refused_step;
 use crate::recover::resume::nothing_is_left;
-use crate::recover::{blank, khepri, stateful_set, trap};
+use crate::recover::{blank, deadlock, khepri, stateful_set, trap};
 
 const CHOICE: &str = "Choose a recovery";
 const CONSENT: &str = "Continue?";
@@ -136,6 +136,28 @@ fn returns_to_the_menu_after_an_explanation() {
     let (words, code) = to_the_end(session);
     assert_eq!(code, 0, "{words}");
     nothing_is_left(&world);
+}
+
+#[test]
+fn names_the_problem_before_it_asks() {
+    let world = deadlock();
+    let mut session = at_terminal(&world, &["recover", "prodmq"]);
+    let opening = session.exp_string("helper pods").unwrap();
+    let words = opening.split_whitespace().collect::<Vec<_>>().join(" ");
+    let problem = "no broker serves clients: prodmq-0 waits for prodmq-1, prodmq-2, \
+                   which Kubernetes creates only when prodmq-0 is ready";
+    assert!(words.contains(problem), "{opening}");
+}
+
+#[test]
+fn explains_only_the_store_of_the_brokers() {
+    let world = trap();
+    let mut session = at_terminal(&world, &["recover", "prodmq"]);
+    choose(&mut session, 1);
+    let explanation =
+        session.exp_string("Choose a recovery").unwrap() + &session.exp_string("quit").unwrap();
+    assert!(explanation.contains("On Mnesia"), "{explanation}");
+    assert!(!explanation.to_lowercase().contains("khepri"), "{explanation}");
 }
 
 #[test]

@@ -123,6 +123,8 @@ fn shows_the_lost_data_and_its_location() {
      10  changes   delete the saved progress
 
     warning: the profile has `image.tag` 4.3.6-management, but rabbitmq:4.0.5-management runs again: the next upgrade would repeat the refused one
+    problem: prodmq-0, prodmq-1 run without users and queues after a refused upgrade to 4.3
+
     test / rabbitmq / prodmq     read the volumes of prodmq-2 through helper pods
 
       1  changes   create a helper pod  deleted afterwards; no data is changed

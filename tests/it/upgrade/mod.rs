@@ -272,12 +272,27 @@ fn does_not_restart_an_incomplete_cluster() {
     hint: mqctl status prodmq
     see: mqctl explain NOT-WHOLE
     ");
-    brokers_say(&world, &json!({"alarms": ["memory"]}));
-    assert!(refused(&world.run(&UPGRADE), 78).contains("`prodmq-0` has an alarm: memory"));
     // A step to another version needs every node's word.
     let silent = from_to("4.2.1", "4.3.6", &json!({"version": "4.2.1", "khepri": true}));
     silent.remove("cluster/answer.prodmq-1");
     assert!(refused(&silent.run(&UPGRADE), 78).contains("not every broker answers"));
+}
+
+#[test]
+fn an_alarm_prevents_only_a_version_step() {
+    let world = more_memory();
+    brokers_say(&world, &json!({"alarms": ["memory"]}));
+    let run = world.run(&UPGRADE).assert_exit(0);
+    assert!(run.stderr.contains("warning: memory") && run.stderr.contains("no alarm"), "{run}");
+
+    let alarmed = json!({"version": "4.2.1", "khepri": true, "flagsOff": [], "alarms": ["memory"]});
+    let world = more_memory();
+    let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
+    let secret = secret.replace(mqctl::profile::Image::TAG, "4.2.1");
+    world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
+    brokers_say(&world, &alarmed);
+    let run = world.run(&UPGRADE);
+    assert!(refused(&run, 78).contains("`prodmq-0` has an alarm: memory"), "{run}");
 }
 
 #[test]

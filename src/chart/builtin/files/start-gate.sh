@@ -116,3 +116,6 @@ lay_network
 lay_listeners
 lay_default_user
 if [ -n "${MQCTL_TLS_PEER_NAME:-}" ]; then encrypt_distribution; fi
+
+# The status of the pod then shows the DNS domain of the cluster, also if the broker cannot start with the one in its name.
+if [ -w /dev/termination-log ]; then grep '^search ' /etc/resolv.conf >/dev/termination-log || true; fi

@@ -14,6 +14,7 @@ use crate::commands::recover::evidence::{Conclusion, last_run};
 use crate::commands::recover::strategy::{evaluate_all, recommended};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::{self, BootPhase, pod_of};
+use crate::release::lint::needs_booted_broker;
 use crate::system::pattern::pattern;
 use crate::text::mqctl;
 
@@ -96,7 +97,9 @@ fn waits_for_tables(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     }
 
     let BootPhase::WaitingForTables { retries_left } = broker.phase() else { return false };
-    retries_left <= 8 || silent_for(snapshot, broker).is_some_and(|silent| silent > FIRST_MESSAGE)
+    retries_left <= 8
+        || silent_for(snapshot, broker).is_some_and(|silent| silent > FIRST_MESSAGE)
+        || is_deadlocked(snapshot, broker)
 }
 
 fn waits_for_leader(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
@@ -108,8 +111,33 @@ fn waits_for_leader(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     });
 
     let silent = silent_for(snapshot, broker).unwrap_or(i64::MAX).min(broker.runs_for(snapshot));
-    let waits = has_khepri && broker.phase() == BootPhase::MetadataStore && silent > ELECTION;
+    let is_in_vain = silent > ELECTION || is_deadlocked(snapshot, broker);
+    let waits = has_khepri && broker.phase() == BootPhase::MetadataStore && is_in_vain;
     (broker.pod.is_running() && waits) || gave_up(broker, &GAVE_UP_LEADER)
+}
+
+/// Returns whether the broker needs peers that Kubernetes creates only after it has booted. That is
+/// certain from the first second of its wait.
+fn is_deadlocked(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    let container = &broker.container;
+    let probe = container.readiness_probe.as_ref();
+    let is_ready_late = probe.is_some_and(|probe| needs_booted_broker(container, probe));
+    let Some(reading) = broker.evidence.reading.as_ref().filter(|_| is_ready_late) else {
+        return false;
+    };
+
+    let uncreated = names(&uncreated(snapshot));
+    let is_uncreated = |pod: &&String| uncreated.contains(&pod.as_str());
+    if reading.store == MetadataStore::Khepri {
+        let members = reading.khepri_members();
+        let unavailable = members.iter().filter(is_uncreated).count();
+        return unavailable > 0 && 2 * unavailable >= members.len();
+    }
+
+    // Mnesia waits for each member that it has not seen stop, unless it can copy from a running one.
+    let Some(stopped) = reading.vm.as_ref().and_then(|vm| vm.downs.as_ref()) else { return false };
+    let mut awaited = reading.members.iter().filter(|pod| !stopped.contains(pod));
+    snapshot.running().next().is_none() && awaited.any(|pod| is_uncreated(&pod))
 }
 
 /// Returns whether the log of this start or of the one before it says that the wait ended without

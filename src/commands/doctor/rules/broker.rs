@@ -1,17 +1,12 @@
-//! Rules for brokers that run, but block publishers or lack memory.
+//! Rules for brokers that lack memory.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use super::disk::larger_volume;
 use crate::chart::settings::{Place, Setting};
 use crate::commands::doctor::finding::{Finding, pods_do};
 use crate::commands::doctor::probe_script::Process;
 use crate::commands::doctor::remedy::more_memory;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
-use crate::rabbitmq::alarm;
 use crate::system::timestamp::Timestamp;
-use crate::text::Text;
 use crate::ui::output::{format_age, format_bytes};
 
 /// Seconds for which a container that was killed is a finding.
@@ -19,58 +14,6 @@ const RECENT: i64 = 3600;
 /// Seconds after which a CLI command counts as hanging. No command takes this long, and mqctl ends
 /// its own earlier.
 const HANG_SECONDS: u64 = 120;
-
-/// Symptom: publishers hang in the whole cluster.
-/// Cause: one broker has too little memory or free disk space left.
-/// Source: RabbitMQ documentation, Memory and Disk Alarms.
-pub(super) fn alarms(snapshot: &Snapshot) -> Vec<Finding> {
-    // Each broker reports the alarms of the whole cluster.
-    let terms = snapshot
-        .running()
-        .filter_map(|broker| broker.probe.answer.as_ref()?.alarms.as_ref())
-        .flatten();
-
-    let mut pods_by_resource: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (resource, pod) in terms.filter_map(|term| alarm::parse(term)) {
-        pods_by_resource.entry(resource).or_default().insert(pod);
-    }
-
-    pods_by_resource
-        .iter()
-        .map(|(resource, pods)| alarm_finding(snapshot, resource, pods))
-        .collect()
-}
-
-fn alarm_finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Finding {
-    let is_disk = resource == "disk";
-    let brokers = snapshot.brokers_where(|broker| pods.contains(broker.name()));
-    let measurements = brokers.iter().filter_map(|broker| {
-        let answer = broker.probe.answer.as_ref()?;
-        let (bytes, state) =
-            if is_disk { (answer.disk_free?, "free") } else { (answer.memory?, "used") };
-        Some(format!("{}: {} {state}", broker.name(), format_bytes(bytes)))
-    });
-
-    let mut fix = Text::from("let consumers drain queues");
-    if let Some(broker) = brokers.first() {
-        let enlarge = if is_disk { larger_volume } else { more_memory };
-        fix.push("; then ");
-        fix.push(enlarge(snapshot, broker));
-    }
-
-    let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
-    let title = format!("{resource} alarm on {}: publishers are blocked", pods.join(", "));
-    let finding = if is_disk {
-        Finding::error(ErrorCode::DiskAlarm, title)
-            .risk("none; but with a lower disk limit the disk may fill up, and the next boot fails")
-    } else {
-        Finding::error(ErrorCode::Mem, title).risk(
-            "none; but with a watermark above 0.8 of the memory limit, the broker is killed \
-             instead",
-        )
-    };
-    finding.subjects(pods).evidence_lines(measurements).fix(fix)
-}
 
 /// Symptom: the container ends with `OOMKilled`.
 /// Cause: the memory limit is too small, or hanging commands in the container use its memory

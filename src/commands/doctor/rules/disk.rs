@@ -29,7 +29,7 @@ pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Findi
 }
 
 /// Returns the command that doubles the size of the broker's volume claim.
-pub(super) fn larger_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Text {
+fn larger_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Text {
     let claim = broker
         .claim
         .as_ref()

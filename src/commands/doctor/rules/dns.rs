@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use crate::chart::settings::{Place, Setting};
 use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::Finding;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
@@ -13,6 +14,7 @@ use crate::kube::target::Target;
 use crate::release::lint::publishing;
 use crate::release::state::{BrokerPod, PodState};
 use crate::system::pattern::pattern;
+use crate::system::units::is_dns_name;
 use crate::text::mqctl;
 
 /// Seconds until a new address must be known. The Service names a pod at once, but DNS servers
@@ -133,12 +135,55 @@ fn unresolved_peer<'a>(
     })
 }
 
+/// Symptom: each start ends at once with `epmd error for host …: nxdomain`.
+/// Cause: the names of the brokers contain another DNS domain than the cluster has.
+/// Source: Kubernetes documentation, DNS for Services and Pods; seen with RabbitMQ 4.3.6.
+pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
+    let actual = cluster_domain(snapshot)?;
+    let (event, assumed) = snapshot.brokers.iter().find_map(|broker| {
+        let event = failure::event_of_stopped_broker(broker, &NO_NAME)?;
+        let host = NO_NAME.captures(&event)?.name("host")?.as_str();
+        let assumed = host.split_once(".svc.")?.1.to_owned();
+        (assumed != actual).then_some((event, assumed))
+    })?;
+
+    let risk = if snapshot.cluster.secret_annotations.booted.is_none() {
+        "none if no broker has ever booted; the change renames the brokers".to_owned()
+    } else {
+        format!("the brokers find only data that they wrote with `{actual}` in their names")
+    };
+    let title =
+        format!("the brokers' names end with {assumed}, but the cluster's domain is {actual}");
+    let finding = Finding::error(ErrorCode::Dns, title)
+        .subjects(snapshot.not_running().map(BrokerSnapshot::name))
+        .evidence(format!("log: {event}"))
+        .evidence(format!("search domain of the pods: svc.{actual}"))
+        .fix(snapshot.upgrade_with_setting(Setting::new(Place::ClusterDomain, &[], actual)))
+        .risk(risk);
+    Some(finding)
+}
+
+/// Reads the domain from the search domains of a pod. A container that keeps crashing can seldom be
+/// probed, so the start gate leaves them in its termination message.
+fn cluster_domain(snapshot: &Snapshot) -> Option<&str> {
+    snapshot.brokers.iter().find_map(|broker| {
+        let statuses = broker.pod.object.status.init_container_statuses.iter();
+        let messages =
+            statuses.filter_map(|status| Some(&status.state.terminated.as_ref()?.message));
+
+        let lines = messages.chain([&broker.probe.search_domains]);
+        let mut domains = lines.flat_map(|line| line.split_whitespace());
+        let domain = domains.find_map(|domain| domain.strip_prefix("svc."))?.trim_end_matches('.');
+        domain.split('.').all(is_dns_name).then_some(domain)
+    })
+}
+
 /// Symptom: the log contains `epmd error for host …: nxdomain`.
 /// Cause: the headless Service publishes only ready pods, or the cluster has another DNS domain. If
 /// the cause is an outdated answer in a DNS cache, the problem ends within a few restarts.
 /// Source: RabbitMQ documentation, Clustering Guide, "Hostname Resolution Requirements".
 pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    if broker.is_young(snapshot) || broker.pod.restarts == 1 {
+    if broker.is_young(snapshot) || broker.pod.restarts == 1 || wrong_domain(snapshot).is_some() {
         return None;
     }
 
@@ -146,8 +191,8 @@ pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
     let host = NO_NAME.captures(&event)?.name("host");
     let host = host.map_or("the host name of a peer", |host| host.as_str());
 
-    let risk = "none; but do not change `clusterDomain` for existing volumes, because that renames \
-                the brokers";
+    let risk =
+        "none; but change `clusterDomain` only if it is wrong, because that renames the brokers";
     let finding =
         Finding::error(ErrorCode::Dns, format!("{} cannot resolve {host}", broker.name()))
             .evidence(format!("log: {event}"))

@@ -6,6 +6,7 @@ use crate::error::code::ErrorCode;
 use Rule::{Broker, Forecast, Release, Several};
 
 mod access;
+mod alarms;
 mod boot;
 mod broker;
 mod certificate;
@@ -69,6 +70,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Start, Broker(cookie::unusable_file)),
     (Layer::Start, Release(cookie::file_changed)),
     (Layer::Start, Release(dns::no_headless_service)),
+    (Layer::Start, Release(dns::wrong_domain)),
     (Layer::Start, Release(dns::unresolved_peers)),
     (Layer::Start, Broker(rejected::upgrade_lock)),
     (Layer::Start, Broker(deprecated::denied_at_start)),
@@ -91,7 +93,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     ),
     (Layer::Cluster, Release(cluster::metadata_lost)),
     (Layer::Cluster, Several(cluster::split)),
-    (Layer::Broker, Several(broker::alarms)),
+    (Layer::Broker, Several(alarms::raised)),
     (Layer::Broker, Several(broker::memory)),
     (Layer::Broker, Several(queues::queues)),
     (Layer::Broker, Broker(replaced::volume)),

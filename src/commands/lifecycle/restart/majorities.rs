@@ -79,7 +79,7 @@ pub(super) fn find_obstacle(cluster: &ClusterQueues, pod: &str) -> Option<String
 
 /// An obstacle that waiting can remove. A queue that needs the broker although all its members run
 /// always needs it, for example a queue with one member.
-fn find_temporary_obstacle(mut cluster: ClusterQueues, pod: &str) -> Option<String> {
+pub(super) fn find_temporary_obstacle(mut cluster: ClusterQueues, pod: &str) -> Option<String> {
     cluster.queues.retain(|queue| queue.online.len() < queue.members.len());
     find_obstacle(&cluster, pod)
 }

@@ -26,6 +26,8 @@ mod planner;
 /// mqctl refuses the restart with exit code 78 if a queue would lose its majority, and with 69 if
 /// it cannot read the queues. Classic queues are unavailable while their broker restarts. The same
 /// command resumes an interrupted restart.
+///
+/// With one or two brokers no majority can remain, so all queues are unavailable for a while.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

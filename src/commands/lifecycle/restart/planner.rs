@@ -3,7 +3,7 @@
 use std::slice;
 use std::time::Duration;
 
-use super::majorities::{WaitForMajorities, find_obstacle};
+use super::majorities::{WaitForMajorities, find_obstacle, find_temporary_obstacle};
 use crate::commands::deploy::planner::{log_in, ready_line, withdraw_announcement};
 use crate::commands::deploy::preconditions::{refusal, unread_queues};
 use crate::engine::{Condition, Plan, Step};
@@ -119,7 +119,14 @@ fn require_majorities(input: &RestartInput<'_>, pending: &[&BrokerPod]) -> Resul
         && cluster.running.len() == profile.replicas as usize
         && cluster.running == cluster.brokers;
 
-    let message = match pending.iter().find_map(|pod| find_obstacle(cluster, &pod.name)) {
+    let obstacle = pending.iter().find_map(|pod| {
+        if has_spare_broker(input.release) {
+            find_obstacle(cluster, &pod.name)
+        } else {
+            find_temporary_obstacle(cluster.clone(), &pod.name)
+        }
+    });
+    let message = match obstacle {
         Some(obstacle) => obstacle,
         None if is_whole => return Ok(()),
         None => "the brokers are not all ready in one cluster".to_owned(),
@@ -133,11 +140,17 @@ fn require_majorities(input: &RestartInput<'_>, pending: &[&BrokerPod]) -> Resul
     }
 
     // Nothing is broken: a queue has too few members.
-    let scale = mqctl!["scale", name, profile.replicas.max(3)]
-        .comment("gives each queue a member on each broker");
+    let scale =
+        mqctl!["scale", name, profile.replicas].comment("gives each queue a member on each broker");
     let stop_and_start = text![mqctl!["stop", name], " && ", mqctl!["start", name]]
         .comment("restarts all brokers, with downtime");
     Err(failure.hint(scale).hint(stop_and_start))
+}
+
+/// Whether the other brokers are a majority while one restarts. If not, every restart interrupts
+/// the queues, and a refusal would protect nothing.
+fn has_spare_broker(release: &Release) -> bool {
+    release.profile.replicas >= 3
 }
 
 fn wait_for_all(release: &Release) -> Step {
@@ -148,10 +161,17 @@ fn wait_for_all(release: &Release) -> Step {
 fn restart_one(release: &Release, pod: &str) -> Step {
     let Release { profile, target, names } = release;
 
-    Step::changes(format!("restart {pod}"), "once every queue has a majority without it")
+    let skips_small_queues = !has_spare_broker(release);
+    let detail = match profile.replicas {
+        1 => "clients cannot connect meanwhile",
+        2 => "once all brokers and queue members run",
+        _ => "once every queue has a majority without it",
+    };
+
+    Step::changes(format!("restart {pod}"), detail)
         // This also waits for the metadata store and the stream coordinator, which are not queues.
         .repeat(membership::await_dispensable(target, pod, profile.replicas))
-        .action(WaitForMajorities { pod: pod.to_owned(), skips_small_queues: false })
+        .action(WaitForMajorities { pod: pod.to_owned(), skips_small_queues })
         .run(restart::restart_pod(target, pod))
         .wait(Condition::Ready(names.pods.clone()))
         .done(format!("{pod} restarted"))
@@ -159,9 +179,10 @@ fn restart_one(release: &Release, pod: &str) -> Step {
 
 fn warnings(input: &RestartInput<'_>) -> Vec<Text> {
     let mut warnings = Vec::new();
-    if input.set.replicas < 3 {
+    if !has_spare_broker(input.release) {
         warnings.push(Text::from(
-            "with fewer than 3 brokers, the cluster may serve no clients during a restart",
+            "with fewer than 3 brokers, quorum queues and streams are unavailable during a \
+             restart; they keep their messages",
         ));
     }
 

@@ -57,6 +57,14 @@ impl Evidence {
         self.nodes.iter().all(|node| node.runs && !node.runs_without_metadata())
     }
 
+    /// Returns `false` if the metadata is known to be in Mnesia alone.
+    pub fn may_involve_khepri(&self) -> bool {
+        let mut stores = self.readings().map(|reading| reading.store);
+        self.conclusion == Conclusion::Unread
+            || self.without_metadata().next().is_some()
+            || stores.any(|store| matches!(store, MetadataStore::Khepri | MetadataStore::Both))
+    }
+
     /// Returns the brokers that serve clients without their metadata.
     pub fn damaged(&self) -> impl Iterator<Item = &BrokerEvidence> {
         self.nodes.iter().filter(|node| node.runs_without_metadata())
@@ -138,6 +146,11 @@ impl BrokerEvidence {
 
     pub fn waits_for_tables(&self) -> bool {
         matches!(self.phase, Some(BootPhase::WaitingForTables { .. }))
+    }
+
+    pub fn waits_for_peers(&self) -> bool {
+        let has_khepri = self.store() == Some(MetadataStore::Khepri);
+        self.waits_for_tables() || (has_khepri && self.phase == Some(BootPhase::MetadataStore))
     }
 
     pub fn has_upgrade_lock(&self) -> bool {

@@ -52,6 +52,19 @@ pub struct ShutdownOrder {
     /// Members without any evidence. Each of them may be the newest.
     pub unread: BTreeSet<String>,
     pub confidence: Confidence,
+    /// The records from which the order follows, one for each pair of brokers.
+    pub records: Vec<StopRecord>,
+}
+
+/// One broker has recorded that another one stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StopRecord {
+    pub witness: String,
+    pub stopped: String,
+    /// `None` if the record has no time.
+    pub at: Option<Timestamp>,
+    /// Where the record is, such as `nodes_running_at_shutdown`.
+    pub place: &'static str,
 }
 
 impl ShutdownOrder {
@@ -61,7 +74,8 @@ impl ShutdownOrder {
         let records = Records::new(nodes);
         let members = &records.members;
 
-        let stops = records.known_stops();
+        let stop_records = records.known_stops();
+        let stops = order_of(&stop_records);
         let (contradictions, before): (StopPairs, StopPairs) =
             stops.iter().cloned().partition(|pair| contains_reversed(&stops, pair));
 
@@ -94,6 +108,7 @@ impl ShutdownOrder {
             lowest: members.first().cloned().unwrap_or_default(),
             unread: members.iter().filter(|pod| !records.is_read(pod)).cloned().collect(),
             confidence,
+            records: stop_records,
         }
     }
 
@@ -140,8 +155,8 @@ enum Source {
     Log,
 }
 
-/// A peer that a broker saw stop, and the time if it is known.
-type SeenStop = (String, Option<Timestamp>);
+/// A peer that a broker saw stop, the time if it is known, and the place of the record.
+type SeenStop = (String, Option<Timestamp>, &'static str);
 
 /// The sort key of a broker; the smallest is the newest. The fields are compared in their order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -175,41 +190,59 @@ impl<'a> Records<'a> {
         Self { nodes, readings, members, earliest_start }
     }
 
-    /// Returns all pairs in which the first broker stopped before the second. Logs can complete the
-    /// order that the volumes show. If they contradict it they are ignored, because they are text
-    /// that clients can write into.
-    fn known_stops(&self) -> StopPairs {
-        let by_volumes = transitive_closure(self.observed_stops(Source::Volume));
-        let with_logs = transitive_closure(&by_volumes | &self.observed_stops(Source::Log));
+    /// Returns one record for each broker that another one saw stop. Logs can complete the order
+    /// that the volumes show. If they contradict it they are ignored, because they are text that
+    /// clients can write into.
+    fn known_stops(&self) -> Vec<StopRecord> {
+        let mut records = self.observed_stops(Source::Volume);
+        let all = [records.clone(), self.observed_stops(Source::Log)].concat();
 
+        let by_volumes = order_of(&records);
         let logs_contradict =
-            with_logs.difference(&by_volumes).any(|pair| contains_reversed(&by_volumes, pair));
-        if logs_contradict { by_volumes } else { with_logs }
+            order_of(&all).difference(&by_volumes).any(|pair| contains_reversed(&by_volumes, pair));
+        if !logs_contradict {
+            records = all;
+        }
+
+        records.sort_by_key(|record| (record.witness.clone(), record.stopped.clone()));
+        records.dedup_by_key(|record| (record.witness.clone(), record.stopped.clone()));
+        records
     }
 
-    /// Returns every pair `(first, then)` in which the broker `then` itself saw `first` stop.
-    fn observed_stops(&self, source: Source) -> StopPairs {
-        let mut before = StopPairs::new();
+    /// Returns the stops that the brokers saw themselves.
+    fn observed_stops(&self, source: Source) -> Vec<StopRecord> {
+        let mut records = Vec::new();
         for reading in &self.readings {
             let stops = match source {
                 Source::Volume => self.stops_on_volume(reading),
                 Source::Log => self.stops_in_log(reading),
             };
 
-            for (peer, at) in stops {
+            for (peer, at, place) in stops {
                 let is_other_member = self.members.contains(&peer) && peer != reading.pod;
                 if is_other_member && !self.has_booted_since(&peer, at) {
-                    before.insert((peer, reading.pod.clone()));
+                    records.push(StopRecord {
+                        witness: reading.pod.clone(),
+                        stopped: peer,
+                        at,
+                        place,
+                    });
                 }
             }
         }
-        before
+        records
     }
 
     /// Returns the members that this broker saw stop and not come back.
     fn stops_on_volume(&self, reading: &BrokerReading) -> Vec<SeenStop> {
         let waits_alone = self.waits_alone(&reading.pod);
         let mut stops = Vec::new();
+
+        for event in self.last_events(&reading.peer_events).into_values() {
+            if event.down {
+                stops.push((event.peer.clone(), Some(event.at), "LATEST.LOG"));
+            }
+        }
 
         // A broker that waits alone rewrites its list without changing it.
         let written = reading.member_list_time();
@@ -218,20 +251,14 @@ impl<'a> Records<'a> {
             && (waits_alone || written.is_none_or(|at| self.is_before_any_start(at)))
         {
             let stopped = self.members.iter().filter(|pod| !running.contains(pod));
-            stops.extend(stopped.map(|pod| (pod.clone(), written)));
-        }
-
-        for event in self.last_events(&reading.peer_events).into_values() {
-            if event.down {
-                stops.push((event.peer.clone(), Some(event.at)));
-            }
+            stops.extend(stopped.map(|pod| (pod.clone(), written, "nodes_running_at_shutdown")));
         }
 
         // Without a log, Mnesia's list of stopped peers counts. It has no times, and is emptied if
         // brokers wait together.
         if reading.peer_events.is_empty() && waits_alone {
             let downs = reading.vm.as_ref().and_then(|vm| vm.downs.clone()).unwrap_or_default();
-            stops.extend(downs.into_iter().map(|pod| (pod, None)));
+            stops.extend(downs.into_iter().map(|pod| (pod, None, "the memory of Mnesia")));
         }
         stops
     }
@@ -246,7 +273,7 @@ impl<'a> Records<'a> {
         for (peer, event) in self.last_events(&run.peer_events) {
             let is_newer = on_volume.get(peer).is_none_or(|known| known.at <= event.at);
             if event.down && is_newer {
-                stops.push((peer.to_owned(), Some(event.at)));
+                stops.push((peer.to_owned(), Some(event.at), "the log of its pod"));
             }
         }
         stops
@@ -309,6 +336,12 @@ fn count_outlived_by(before: &StopPairs, pod: &str) -> usize {
 
 fn contains_reversed(pairs: &StopPairs, (first, then): &(String, String)) -> bool {
     pairs.contains(&(then.clone(), first.clone()))
+}
+
+/// Returns all pairs that follow from the records.
+fn order_of(records: &[StopRecord]) -> StopPairs {
+    let pairs = records.iter().map(|record| (record.stopped.clone(), record.witness.clone()));
+    transitive_closure(pairs.collect())
 }
 
 /// Adds the indirect pairs: if A stopped before B, and B before C, then A stopped before C.

@@ -197,7 +197,8 @@ impl Recovery<'_> {
 
     /// Afterwards the Helm release matches its StatefulSet again.
     fn switch_chart_value_off(&self) -> Step {
-        let step = Step::changes("helm upgrade", "switches the chart's force boot off");
+        let detail = "switches the chart's force boot off; all brokers may restart, one by one";
+        let step = Step::changes("helm upgrade", detail);
         self.add_revision(step, self.names.pods.len(), false).done("the chart's force boot is off")
     }
 

@@ -174,14 +174,6 @@ impl<'a> Recovery<'a> {
         warnings.extend(self.no_backup_warning());
 
         let mut next_steps = vec![text![name, " is back.   ", mqctl!["status", name]]];
-        if !self.profile.is_parallel() {
-            // mqctl does not change the profile itself.
-            let path = self.profile.path.display();
-            next_steps.extend([
-                format!("the StatefulSet is Parallel now; to keep it so, add to {path}").into(),
-                text!["    ", Text::setting(self.profile.parallel_setting())],
-            ]);
-        }
         next_steps.extend(self.backup_notice());
 
         if self.input.rotation.is_some() {

@@ -34,6 +34,18 @@ pub enum ForceBootMethod {
     Chart,
 }
 
+impl ForceBootMethod {
+    /// Returns how many brokers may restart when the force boot is switched off. A revision of the
+    /// chart also applies the rest of the profile, which can change every pod.
+    pub(crate) fn restarts(self, brokers: u32) -> u32 {
+        match self {
+            Self::Live | Self::File => 0,
+            Self::StatefulSet => 1,
+            Self::Chart => brokers,
+        }
+    }
+}
+
 impl Recovery<'_> {
     pub(super) fn start_first(&self) -> Result<Vec<Step>, Failure> {
         let start = match self.input.strategy {

@@ -31,6 +31,8 @@ pub struct StrategyOption {
     pub details: Result<StrategyDetails, String>,
     /// What the strategy loses. Empty if it is refused.
     pub risk: String,
+    /// The estimated duration.
+    pub seconds: u32,
 }
 
 impl StrategyOption {
@@ -58,7 +60,7 @@ impl StrategyOption {
 
     /// Returns the estimated duration, such as `about 30 s`.
     pub fn time(&self) -> String {
-        format!("about {} s", self.strategy.seconds())
+        format!("about {} s", self.seconds)
     }
 
     pub fn to_json(&self) -> Value {
@@ -68,7 +70,7 @@ impl StrategyOption {
             "destroys": self.strategy.destroys(),
             "way": self.details.as_ref().ok(),
             "dataRisk": self.risk,
-            "seconds": self.strategy.seconds(),
+            "seconds": self.seconds,
             "refusal": self.details.as_ref().err(),
         })
     }
@@ -84,10 +86,11 @@ pub fn evaluate(
     evidence: &Evidence,
     requested_pod: Option<&str>,
 ) -> StrategyOption {
-    match check(strategy, evidence, requested_pod) {
-        Ok((details, risk)) => StrategyOption { strategy, details: Ok(details), risk },
-        Err(why) => StrategyOption { strategy, details: Err(why), risk: String::new() },
-    }
+    let (details, risk) = match check(strategy, evidence, requested_pod) {
+        Ok((details, risk)) => (Ok(details), risk),
+        Err(why) => (Err(why), String::new()),
+    };
+    StrategyOption { strategy, details, risk, seconds: strategy.seconds() }
 }
 
 /// Returns the least harmful strategy that is allowed. A force boot is never recommended: the user

@@ -6,19 +6,34 @@ use crate::commands::recover::evidence::{BrokerEvidence, Conclusion, Evidence};
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::page::{Page, Table};
 
-/// The background that the user can read before choosing a strategy.
-pub(crate) const EXPLANATION: &str = "\
+const ABOUT_MNESIA: &str = "\
     On Mnesia, only the broker that stopped last is sure to have all queues and users. \
     If brokers that saw each other run\n\
     start together, and none of them recorded that it stopped last, the one with the lowest name \
     loads its own copy. This\n\
     copy may be old, and the others take it over. \
     That is why the newest brokers start first, and the others join them.\n\
-    On Khepri, a majority of the volumes boots by itself. The order does not matter.\n\
-    A refused upgrade to 4.3 may have moved the metadata to Khepri already. \
-    Only `repair` restores it.\n\
     A force boot makes one broker load its own copy. \
     Queues, users and messages that only others had are lost.";
+
+const ABOUT_KHEPRI: &str = "\
+    On Khepri, a majority of the volumes boots by itself. The order does not matter.\n\
+    Without a majority, one broker must continue alone. What only the others had is lost.";
+
+const ABOUT_REPAIR: &str = "\
+    A refused upgrade to 4.3 has moved the metadata from Mnesia to Khepri. \
+    Only `repair` restores it.";
+
+/// Returns the background that the user can read before choosing a strategy.
+pub(crate) fn explanation(evidence: &Evidence) -> &'static str {
+    if evidence.without_metadata().next().is_some() {
+        ABOUT_REPAIR
+    } else if evidence.may_involve_khepri() {
+        ABOUT_KHEPRI
+    } else {
+        ABOUT_MNESIA
+    }
+}
 
 /// The allowed strategies with numbers, then the refused ones. With `folds_refused`, these are only
 /// counted, unless no strategy is recommended.

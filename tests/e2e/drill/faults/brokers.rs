@@ -10,14 +10,8 @@ use crate::harness::world::NAME;
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
-            repair: Some(|release| set_memory_limit(release, "0.6")),
-            known_gaps: &[RECOVER_SEES_NOTHING],
-            ..Fault::new(
-                "memory alarm",
-                ONE_BROKER,
-                |release| set_memory_limit(release, "0.000001"),
-                "MEM",
-            )
+            says: &["warning: memory alarm on mq-0"],
+            ..Fault::new("memory alarm", ONE_BROKER, fill_memory, "MEM")
         },
         Fault {
             is_core: true,
@@ -29,15 +23,10 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("the password was changed by hand", ONE_BROKER, other_password, "CRED-PVC")
         },
         Fault::new("a force_load file was left, 3.10", ON_3_10, force_load_file, "FORCEBOOT-ON"),
+        Fault::new("disk alarm", ONE_BROKER, high_disk_limit, "DISK-ALARM"),
         Fault {
-            repair: Some(|release| set_disk_limit(release, "50MB")),
-            known_gaps: &[RECOVER_SEES_NOTHING],
-            ..Fault::new(
-                "disk alarm",
-                ONE_BROKER,
-                |release| set_disk_limit(release, "900TB"),
-                "DISK-ALARM",
-            )
+            says: &["warning: memory alarm on mq-2"],
+            ..Fault::new("low watermarks raise alarms, bitnami", BITNAMI, low_watermarks, "MEM")
         },
         Fault::new("a command hangs in a broker, 3.10", ON_3_10, hanging_command, "CLI-HUNG"),
         Fault::new(
@@ -49,16 +38,21 @@ pub(super) fn rows() -> Vec<Fault> {
     ]
 }
 
-fn set_memory_limit(release: &mut Release, fraction: &str) {
-    eval(
-        &release.world,
-        "mq-0",
-        &format!("vm_memory_monitor:set_vm_memory_high_watermark({fraction})."),
-    );
+/// The broker keeps a binary that takes it a little above its watermark.
+fn fill_memory(release: &mut Release) {
+    let fill = "Free = vm_memory_monitor:get_memory_limit() - vm_memory_monitor:get_process_memory(), \
+                persistent_term:put(ballast, binary:copy(<<1>>, Free + 50000000)).";
+    eval(&release.world, "mq-0", fill);
 }
 
-fn set_disk_limit(release: &mut Release, size: &str) {
-    eval(&release.world, "mq-0", &format!("rabbit_disk_monitor:set_disk_free_limit(\"{size}\")."));
+fn low_watermarks(release: &mut Release) {
+    for pod in release.world.brokers() {
+        eval(&release.world, pod, "vm_memory_monitor:set_vm_memory_high_watermark(0.000001).");
+    }
+}
+
+fn high_disk_limit(release: &mut Release) {
+    eval(&release.world, "mq-0", r#"rabbit_disk_monitor:set_disk_free_limit("900TB")."#);
 }
 
 /// One pod starts while the Secret has another cookie than the running brokers.

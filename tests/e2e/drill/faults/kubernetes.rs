@@ -35,6 +35,10 @@ pub(super) fn rows() -> Vec<Fault> {
             known_gaps: &[RECOVER_SEES_NOTHING],
             ..Fault::new("mqctl is killed in a rotation", ONE_BROKER, killed_rotation, "UNFINISHED")
         },
+        Fault {
+            evidence: &["names end with corp.test"],
+            ..Fault::new("the profile has another cluster domain", ONE_BROKER, other_domain, "DNS")
+        },
         Fault::new("the headless Service is deleted", ON_MNESIA, no_headless_service, "DNS"),
         Fault {
             repair: Some(|release| change_pod(release, &json!({"nodeSelector": null}))),
@@ -67,6 +71,16 @@ fn no_name_server(release: &mut Release) {
     // The last broker becomes ready if the others connect to it. The fault must not reach them then.
     roll_out_from(release, 2);
     change_pod(release, &json!({"dnsPolicy": "None", "dnsConfig": {"nameservers": ["127.0.0.1"]}}));
+}
+
+fn other_domain(release: &mut Release) {
+    release.world.set_field("/values/clusterDomain", json!("corp.test"));
+    let ran = release.world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "20s"]);
+    assert!(
+        ran.code != Some(0) && ran.stderr.contains("helm release upgraded"),
+        "{}",
+        ran.summary()
+    );
 }
 
 fn no_node(release: &mut Release) {

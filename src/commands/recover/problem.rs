@@ -1,0 +1,72 @@
+//! The sentence with which `recover` begins. It needs no helper pod.
+
+use super::evidence::BrokerEvidence;
+use super::outage::Outage;
+use crate::release::finding::pods_do;
+use crate::text::Style;
+use crate::ui::page::Page;
+
+pub(super) fn page(outage: &Outage) -> Page {
+    let mut page = Page::new();
+    page.labeled(Style::Label, "problem:", sentence(outage));
+    page.blank();
+    page
+}
+
+fn sentence(outage: &Outage) -> String {
+    let Outage { state, readings, .. } = outage;
+    let evidence = &readings.evidence;
+    if let Some(strategy) = state.recovery() {
+        return format!("a recovery ({strategy}) was interrupted");
+    }
+
+    let damaged: Vec<&str> = evidence.damaged().map(|node| node.pod.as_str()).collect();
+    if !damaged.is_empty() {
+        let pods_run = pods_do(&damaged, "runs", "run");
+        return format!("{pods_run} without users and queues after a refused upgrade to 4.3");
+    }
+
+    let stopped: Vec<&BrokerEvidence> = evidence.nodes.iter().filter(|node| !node.runs).collect();
+    if stopped.is_empty() {
+        return "the start gate still holds brokers back at their next start".to_owned();
+    }
+
+    let extent = match evidence.nodes.len() - stopped.len() {
+        0 => "no broker serves clients".to_owned(),
+        running => {
+            format!("clients are served by only {running} of {} brokers", evidence.nodes.len())
+        }
+    };
+    match deadlock(outage) {
+        Some(deadlock) => format!("{extent}: {deadlock}"),
+        None => format!("{extent} ({})", states(&stopped)),
+    }
+}
+
+/// Describes a broker that waits for peers while an `OrderedReady` StatefulSet waits for it.
+fn deadlock(outage: &Outage) -> Option<String> {
+    let Outage { state, readings, .. } = outage;
+    state.stateful_set.as_ref().filter(|set| !set.parallel && set.replicas > 1)?;
+
+    let evidence = &readings.evidence;
+    let waiting = &evidence.nodes.iter().find(|node| node.waits_for_peers())?.pod;
+    let uncreated = evidence.pods_where(|node| state.pods.iter().all(|pod| pod.name != node.pod));
+    if uncreated.is_empty() {
+        return None;
+    }
+
+    let uncreated = uncreated.join(", ");
+    Some(format!(
+        "{waiting} waits for {uncreated}, which Kubernetes creates only when {waiting} is ready"
+    ))
+}
+
+/// `rmq-0, rmq-1: crashed; rmq-2: not created yet`
+fn states(brokers: &[&BrokerEvidence]) -> String {
+    let mut parts = Vec::new();
+    for group in brokers.chunk_by(|broker, next| broker.state == next.state) {
+        let pods: Vec<&str> = group.iter().map(|broker| broker.pod.as_str()).collect();
+        parts.push(format!("{}: {}", pods.join(", "), group[0].state));
+    }
+    parts.join("; ")
+}

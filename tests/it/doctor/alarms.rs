@@ -1,0 +1,57 @@
+//! The fixes for memory and disk alarms, which depend on the limits that the broker reports.
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use crate::doctor::scenarios::{Scenario, recorded};
+
+/// Returns the steps of each fix, one in each line.
+fn steps(scenario: &Scenario) -> String {
+    let findings = mqctl::commands::doctor::rules::findings(&scenario.picture());
+    let errors = findings.iter().filter(|(_, finding)| finding.title.contains(" alarm on "));
+    let steps = errors.flat_map(|(_, finding)| finding.fix.steps());
+    steps.map(|step| json!(step).to_string()).collect::<Vec<_>>().join("\n")
+}
+
+fn with_limits(watermark: u64, disk_limit: u64) -> Scenario {
+    let mut scenario = recorded("memory-and-disk-alarms");
+    let limits = format!(r#""watermark":{watermark},"diskLimit":{disk_limit},"diskFree":"#);
+    scenario.answers(r#""diskFree":"#, &limits);
+    scenario
+}
+
+#[test]
+fn adds_memory_and_disk_space_if_the_limits_are_usual() {
+    assert_snapshot!(steps(&with_limits(245 << 20, 128 << 20)), @r#"
+    {"profile":{"storage":{"size":"2048Mi"}}}
+    {"command":"mqctl upgrade rmq --recreate-statefulset"}
+    {"profile":{"values":{"resources":{"limits":{"memory":"1024Mi"}}}}}
+    {"command":"mqctl upgrade rmq"}
+    "#);
+}
+
+#[test]
+fn relaxes_limits_that_leave_most_of_the_resource_unused() {
+    assert_snapshot!(steps(&with_limits(40 << 20, 2 << 30)), @r#"
+    {"command":"kubectl --namespace rabbitmq exec rmq-1 --container rabbitmq -- rabbitmqctl set_disk_free_limit 134217728"}
+    {"profile":{"values":{"configuration":"disk_free_limit.absolute = 134217728"}}}
+    {"command":"mqctl upgrade rmq"}
+    {"command":"kubectl --namespace rabbitmq exec rmq-0 --container rabbitmq -- rabbitmqctl set_vm_memory_high_watermark 0.6"}
+    {"profile":{"values":{"configuration":"vm_memory_high_watermark.relative = 0.6"}}}
+    {"command":"mqctl upgrade rmq"}
+    "#);
+}
+
+#[test]
+fn makes_the_statefulset_parallel_if_the_alarm_blocks_its_rollout() {
+    let mut scenario = with_limits(245 << 20, 128 << 20);
+    scenario.object("StatefulSet", "rmq")["spec"]["podManagementPolicy"] = json!("OrderedReady");
+    scenario.pod(0)["status"]["containerStatuses"][0]["ready"] = json!(false);
+    assert_snapshot!(steps(&scenario), @r#"
+    {"profile":{"storage":{"size":"2048Mi"}}}
+    {"command":"mqctl upgrade rmq --recreate-statefulset"}
+    {"profile":{"values":{"podManagementPolicy":"Parallel"}}}
+    {"profile":{"values":{"resources":{"limits":{"memory":"1024Mi"}}}}}
+    {"command":"mqctl upgrade rmq --recreate-statefulset"}
+    "#);
+}
