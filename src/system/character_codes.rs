@@ -10,7 +10,7 @@ use super::pattern::pattern;
 
 /// Matches a list or a binary of numbers. It may continue on the next line of the log, after the
 /// pod's name and the timestamp. A list may end with a word: `[…,32|directory]`. A shortened list
-/// ends with dots.
+/// ends with dots, and may lack its bracket.
 static LIST: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?x)
@@ -24,7 +24,7 @@ static LIST: LazyLock<Regex> = LazyLock::new(|| {
             ){5,}
           )
           (?: \| (?<end>\w+) | [,|]\s* (?<cut> \.\.\. | … ) )?
-        \]
+        (?: \] | (?<open> [,|]? \x20? (?: \.{3,} | … ) ) )
         |
         <<
           (?<bytes> [0-9]{1,3}
@@ -47,7 +47,8 @@ pub(crate) fn as_text(log: &str) -> Cow<'_, str> {
     }
 
     LIST.replace_all(log, |list: &Captures<'_>| {
-        let end = list.name("end").or_else(|| list.name("cut")).map_or("", |end| end.as_str());
+        let end = ["end", "cut"].iter().find_map(|end| list.name(end)).map(|end| end.as_str());
+        let end = end.unwrap_or(if list.name("open").is_some() { "..." } else { "" });
         let text = match list.name("bytes") {
             Some(bytes) => binary_as_text(bytes.as_str()).map(|text| format!("<<{text:?}>>")),
             None => list_as_text(&list["numbers"]).map(|text| format!("{:?}", text + end)),

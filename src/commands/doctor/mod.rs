@@ -28,7 +28,6 @@ pub(crate) mod bundle;
 mod collect;
 mod failure;
 pub mod finding;
-pub(crate) mod known_messages;
 mod long_log;
 pub mod page;
 pub mod probe_failure;

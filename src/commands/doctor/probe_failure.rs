@@ -1,18 +1,10 @@
 //! Reads from the events of a pod why the kubelet killed its container, and what the newest warning
 //! is.
 
-use std::sync::LazyLock;
-
-use regex::Regex;
-
 use crate::kube::objects::pod::StateDetails;
 use crate::kube::objects::{Event, Metadata};
-use crate::system::pattern::pattern;
+use crate::release::catalogue::Name;
 use crate::system::timestamp::Timestamp;
-
-static KILLING: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"^Container (?<container>\S+) failed (?<probe>liveness|startup) probe")
-});
 
 /// The newest event that says that the kubelet killed a container because of a failed probe.
 pub struct ProbeFailure {
@@ -33,7 +25,7 @@ impl ProbeFailure {
     }
 
     fn parse(event: &Event, container: &str) -> Option<Self> {
-        let groups = KILLING.captures(&event.message)?;
+        let groups = Name::KilledByProbe.pattern().captures(&event.message)?;
         if &groups["container"] != container {
             return None;
         }

@@ -12,9 +12,11 @@ use super::known_failures;
 use crate::context::Context;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
+use crate::rabbitmq::log::events;
+use crate::release::catalogue::{Match, Origin, Subject};
 use crate::system::character_codes;
 use crate::system::secret::detector::contains_secret;
-use crate::text::{Style, mqctl};
+use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output;
 use crate::ui::page::Page;
 
@@ -54,13 +56,42 @@ pub(super) struct Explanation {
     /// The lines that contained lists of character codes, with texts in their place.
     decoded: Vec<String>,
     failures: Vec<Finding>,
+    /// The line that says most about a failure that is not in the catalogue.
+    unknown: Option<String>,
 }
 
 #[derive(Serialize)]
 struct Finding {
     code: ErrorCode,
     title: &'static str,
+    cause: String,
     evidence: String,
+    fix: Text,
+    risk: &'static str,
+    source: &'static str,
+}
+
+impl Finding {
+    fn new(found: &Match) -> Self {
+        // The cause and the fix may repeat words of the line.
+        let message = found.message;
+        let found =
+            &if contains_secret(&found.line) { found.without_names() } else { found.clone() };
+
+        let cause = match message.origin {
+            Origin::Start | Origin::Pod => format!("a broker does not start: {}", found.cause()),
+            _ => found.cause(),
+        };
+        Self {
+            code: message.code,
+            title: message.code.title(),
+            cause,
+            evidence: quote(&found.line),
+            fix: found.fix(&Subject::UNKNOWN),
+            risk: &message.risk,
+            source: &message.source,
+        }
+    }
 }
 
 impl Explanation {
@@ -71,14 +102,15 @@ impl Explanation {
         };
 
         let text = format!("{}\n{input}", decoded.join("\n"));
-        let failures = known_failures::find(&text).into_iter().map(|failure| Finding {
-            code: failure.code,
-            title: failure.code.title(),
-            evidence: quote(&failure.line),
-        });
+        let failures: Vec<Finding> = known_failures::find(&text).iter().map(Finding::new).collect();
 
         Self {
-            failures: failures.collect(),
+            unknown: failures
+                .is_empty()
+                .then(|| events::most_telling(input))
+                .flatten()
+                .map(|line| quote(&line)),
+            failures,
             decoded: decoded.iter().take(MAX_DECODED).map(|line| quote(line)).collect(),
         }
     }
@@ -95,6 +127,7 @@ impl Explanation {
                 "kind": "Diagnosis",
                 "decoded": self.decoded,
                 "failures": self.failures,
+                "unknown": self.unknown,
             }));
         } else {
             output::print_result(self.page());
@@ -107,6 +140,7 @@ impl Explanation {
         let mut page = Page::new();
         if self.is_empty() {
             page.line("the text shows no known failure");
+            page.lines(self.unknown.iter().map(|line| format!("  its most telling line: {line}")));
             page.labeled(Style::Label, "see:", mqctl!["doctor", "NAME"]);
             return page;
         }
@@ -115,11 +149,13 @@ impl Explanation {
             // A decoded text may have several lines.
             page.append(format!("as text: {text}"));
         }
-        for Finding { code, title, evidence } in &self.failures {
-            page.fact(format!("{code}  "), *title);
-            if !self.decoded.contains(evidence) {
+        for Finding { code, cause, evidence, fix, risk, .. } in &self.failures {
+            page.fact(format!("{code}  "), cause);
+            if !self.decoded.iter().any(|line| line.ends_with(evidence)) {
                 page.line(format!("  {evidence}"));
             }
+            page.line(text!["  fix:   ", fix]);
+            page.line(format!("  risk:  {risk}"));
         }
 
         if let Some(first) = self.failures.first() {

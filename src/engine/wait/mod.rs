@@ -17,9 +17,11 @@ use crate::release::state::{BrokerPod, BrokerSet, PodState};
 use crate::system::clock;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units::format_duration;
-use not_ready::not_ready;
+use failed_starts::FailedStarts;
+use not_ready::{fails_again, not_ready};
 use rollout::Rollout;
 
+mod failed_starts;
 mod not_ready;
 mod rollout;
 
@@ -37,7 +39,7 @@ const MIN_STOP_LIMIT: Duration = Duration::from_secs(600);
 /// Waits until the condition is true.
 ///
 /// # Errors
-/// The time limit expires (exit 75, with the state of each pod), the user presses Ctrl-C, or the
+/// The time limit expires or a start fails twice in the same way (both exit 75), the user presses Ctrl-C, or the
 /// API server is still unreachable at the time limit (exit 69).
 pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()> {
     match condition {
@@ -62,10 +64,15 @@ fn until(
     is_done: impl Fn(&Rollout) -> bool,
 ) -> Result<()> {
     let mut last = None;
+    let mut failed_starts = FailedStarts::default();
     let reached = poll(run, run.plan.timeout, || {
         let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
         for pod in rollout.pods.iter().filter(|pod| is_shown(pod)) {
             show(run, &pod.name, &pod.state);
+            if failed_starts.repeats(&rollout, pod) {
+                run.progress.clear_pods();
+                return Err(fails_again(run, &rollout, pod));
+            }
         }
         Ok(Some(is_done(last.insert(rollout))))
     })?;

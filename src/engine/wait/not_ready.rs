@@ -8,6 +8,8 @@ use crate::engine::execution::{CONTINUE, Execution};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::rabbitmq::BootPhase;
+use crate::rabbitmq::log::{events, trusted};
+use crate::release::catalogue::{self, Origin};
 use crate::release::state::{BrokerPod, PodState};
 use crate::system::units::format_duration;
 use crate::text::{Text, mqctl};
@@ -30,10 +32,8 @@ pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::
     for pod in pods {
         message += &format!("\n  {}   {}", pod.name, pod.state);
 
-        let Some(log) = logs.get(&pod.name) else { continue };
-        let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
-        for line in &lines[lines.len().saturating_sub(LAST_LINES)..] {
-            message += &format!("\n    | {line}");
+        if let Some(log) = logs.get(&pod.name) {
+            message += &excerpt(log);
         }
     }
 
@@ -43,6 +43,37 @@ pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::
         .hint(events.comment(format!("events of {}", plan.names.stateful_set)))
         .code(cause(pods))
         .into()
+}
+
+/// The error for a broker whose last two starts have failed in the same way.
+pub(super) fn fails_again(
+    run: &Execution<'_>,
+    rollout: &Rollout,
+    pod: &BrokerPod,
+) -> anyhow::Error {
+    let log = rollout.logs.get(&pod.name).map_or("", String::as_str);
+    let known = catalogue::explain_start(&[Origin::Start, Origin::Rule], &trusted::trusted(log));
+
+    let mut message = format!("`{}` has failed to start twice in the same way", pod.name);
+    if let Some(known) = &known {
+        message += &format!(": {}", known.cause());
+    }
+
+    Failure::new(ErrorKind::TimedOut, message + &excerpt(log))
+        .hint(mqctl!["doctor", run.plan.profile_name()].comment("shows the fix"))
+        .code(known.map_or(ErrorCode::NotReady, |known| known.message.code))
+        .into()
+}
+
+/// Quotes why the start has failed, or else the last lines of the log.
+fn excerpt(log: &str) -> String {
+    let reasons = events::reasons(&trusted::trusted(log));
+    let mut lines: Vec<&str> = reasons.iter().take(LAST_LINES).map(String::as_str).collect();
+    if lines.is_empty() {
+        lines = log.lines().rev().filter(|line| !line.trim().is_empty()).take(LAST_LINES).collect();
+        lines.reverse();
+    }
+    lines.into_iter().flat_map(|line| ["\n    | ", line]).collect()
 }
 
 fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {

@@ -41,6 +41,7 @@ static OWN_EVENT: LazyLock<Regex> = LazyLock::new(|| {
         rabbit on node '[\\w@.-]+' (down|up)$|\
         \\*\\* Connection attempt from (disallowed )?node '?[\\w@.-]+'? \
         (rejected\\. [\\w ]+\\. )?\\*\\*|\
+        segment_writer: failed to open segment file |\
         SIGTERM received - shutting down|\
         Successfully stopped RabbitMQ|\
         BOOT FAILED|\
@@ -92,6 +93,16 @@ static END_OF_VM: LazyLock<Regex> = LazyLock::new(|| {
 static ERROR_ON_CHANNEL: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^Error on AMQP connection <.*, state: running\), channel [0-9]+:$"));
 
+/// The first line of an error that ends a connection or a channel.
+static REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        r"^(Channel error on|Error on AMQP|closing AMQP) connection [^(]*\((.*, user: '(?<user>[^']*)')?.*:$",
+    )
+});
+/// The words before the reason of such an error.
+static OPERATION: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r#"^operation [\w.]+ caused a \w+ exception \w+: "?"#));
+
 const CONSUMER_REFUSED: &str =
     "operation basic.consume caused a connection exception not_implemented:";
 const NO_GLOBAL_PREFETCH: &str = "does not support global qos";
@@ -119,6 +130,24 @@ pub fn trusted(log: &str) -> String {
         }
     }
     kept.join("\n")
+}
+
+/// A warning or an error of a running broker.
+pub(crate) struct Complaint {
+    pub(crate) stamp: String,
+    /// The text is the reason why the broker has closed a connection or a channel.
+    pub(crate) is_refusal: bool,
+    /// The user of that connection, only to be quoted.
+    pub(crate) user: Option<String>,
+    /// Begins with words of the broker. The rest may come from a client.
+    pub(crate) text: String,
+}
+
+/// Returns the warnings and errors in the log of one container.
+pub(crate) fn complaints(log: &str) -> Vec<Complaint> {
+    let log = as_text_format(&strip_colours(&without_cut_event(log)));
+    let lines: Vec<Line<'_>> = log.lines().map(Line::parse).collect();
+    Event::all(&lines).iter().filter_map(Event::complaint).collect()
 }
 
 /// Returns whether the beginning of the log is missing, and the broker served clients in the part
@@ -233,6 +262,29 @@ impl<'a> Event<'a> {
     fn heading(&self) -> &str {
         let logged = self.lines.iter().filter(|line| line.has_stamp() == self.first().has_stamp());
         logged.map(|line| line.message).find(|message| !message.is_empty()).unwrap_or_default()
+    }
+
+    fn complaint(&self) -> Option<Complaint> {
+        let first = self.first();
+        let stamp = first.stamp.to_owned();
+
+        // With more than two lines, a name has line breaks, and the second line may be a part of it.
+        if let [_, reason] = self.lines
+            && first.is_error()
+            && let Some(heading) = REFUSAL.captures(first.message)
+        {
+            let user = heading.name("user").map(|user| user.as_str().to_owned());
+            let text = OPERATION.replace(reason.message, "").into_owned();
+            return Some(Complaint { stamp, is_refusal: true, user, text });
+        }
+
+        let is_severe = first.is_error() || stamp.contains("[warn");
+        is_severe.then(|| Complaint {
+            stamp,
+            is_refusal: false,
+            user: None,
+            text: self.heading().to_owned(),
+        })
     }
 
     fn is_about_a_client(&self) -> bool {

@@ -58,7 +58,10 @@ fn lists_all_codes() {
     FORCEBOOT-ON      a forced boot is enabled
     PROBE-KILL        a probe kills the broker before it has booted
     UPGRADE-LOCK      the lock file of an interrupted schema upgrade prevents each start
+    DAMAGED-DATA      a damaged file on the volume of a broker prevents each start
     DEPRECATED        the RabbitMQ version denies a feature that is in use
+    CLIENT-REFUSED    a running broker closes connections or channels of clients
+    BROKER-WARNING    a running broker has logged a known problem
     PVC-PENDING       a claim gets no volume
     DNS               a broker cannot resolve the name of another broker
     QQ-LEADERLESS     quorum queues or streams have no leader
@@ -316,6 +319,9 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::ForcebootOn
         | ErrorCode::ProbeKill
         | ErrorCode::UpgradeLock
+        | ErrorCode::DamagedData
+        | ErrorCode::ClientRefused
+        | ErrorCode::BrokerWarning
         | ErrorCode::Deprecated
         | ErrorCode::PvcPending
         | ErrorCode::Dns

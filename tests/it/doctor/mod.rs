@@ -6,6 +6,7 @@ pub mod findings;
 mod force_boot_leftovers;
 mod forged_logs;
 mod healthy;
+mod known_messages;
 mod latent_problems;
 mod remedies;
 pub mod scenarios;

@@ -142,7 +142,8 @@ const STARTS: [(&str, [&str; 3]); 13] = [
 #[test]
 fn names_the_cause_of_a_failed_start() {
     for (log, case) in STARTS {
-        told(&crashed(log), ErrorCode::NotReady, case);
+        let code = if log.contains("eheap_alloc") { ErrorCode::Mem } else { ErrorCode::NotReady };
+        told(&crashed(log), code, case);
     }
 }
 

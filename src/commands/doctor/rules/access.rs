@@ -1,21 +1,10 @@
 //! The rule for brokers that refuse the profile's password.
 
-use std::sync::LazyLock;
-
-use regex::Regex;
-
 use super::cluster::is_empty_broker;
 use crate::commands::doctor::finding::Finding;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
-use crate::system::pattern::pattern;
-
-static DENIED: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        "(HTTP access denied|PLAIN login refused|AMQPLAIN login refused): \
-         user '(?<user>[^']+)' - invalid credentials",
-    )
-});
+use crate::release::catalogue::Name;
 
 /// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
 /// Cause: a broker reads the password only at its first boot, and stores it on its volume. The
@@ -28,7 +17,7 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     let log_line = snapshot.running().find_map(|broker| {
-        let user = &DENIED.captures(&broker.untrusted_logs[0])?["user"];
+        let user = &Name::WrongPassword.pattern().captures(&broker.untrusted_logs[0])?["user"];
         Some(format!("log of {}: user {user} was refused", broker.name()))
     });
     let finding = Finding::error(ErrorCode::CredPvc, "the brokers refuse the profile's password")

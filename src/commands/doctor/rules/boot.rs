@@ -1,21 +1,20 @@
 //! Rules for brokers that start but do not serve clients, because they wait for each other or the
 //! cluster rejects them.
 
-use std::sync::LazyLock;
-
 use regex::Regex;
 
 use super::cluster::is_empty_broker;
+use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::{Finding, pods_do};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration, names};
-use crate::commands::doctor::{failure, known_messages};
 use crate::commands::recover::evidence::broker_reading::MetadataStore;
 use crate::commands::recover::evidence::{Conclusion, last_run};
 use crate::commands::recover::strategy::{evaluate_all, recommended};
 use crate::error::code::ErrorCode;
+use crate::rabbitmq::log::events;
 use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::release::lint::needs_booted_broker;
-use crate::system::pattern::pattern;
+use crate::release::catalogue::Name;
 use crate::text::mqctl;
 
 /// Seconds after which the first message of a wait is a finding. A healthy start also logs this
@@ -26,24 +25,13 @@ const FIRST_MESSAGE: i64 = 45;
 /// the Erlang VM is not included: it takes a minute on a busy node.
 const ELECTION: i64 = 60;
 
-static INCONSISTENT: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        "[Nn]ode '?(?<thinks>[^' ]+)'? thinks it's clustered with node '?(?<with>[^' ,]+)'?, \
-         but '?[^' ]+'? disagrees",
-    )
-});
-static GAVE_UP_TABLES: LazyLock<Regex> =
-    LazyLock::new(|| pattern("(timeout|failed)_waiting_for_(for_)?tables"));
-static GAVE_UP_LEADER: LazyLock<Regex> =
-    LazyLock::new(|| known_messages::any_of(known_messages::NO_KHEPRI_LEADER));
-
 /// Symptom: a broker stops with `inconsistent_cluster`.
 /// Cause: one of two brokers was reset, replaced or restored, and the other still counts it as a
 /// member.
 /// Source: RabbitMQ documentation, Clustering Guide, "Forgetting a Node".
 pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let event = failure::event_of_stopped_broker(broker, &INCONSISTENT)?;
-    let groups = INCONSISTENT.captures(&event)?;
+    let event = failure::event_of_stopped_broker(broker, Name::Inconsistent.pattern())?;
+    let groups = Name::Inconsistent.pattern().captures(&event)?;
     let peer = pod_of(&groups["thinks"]);
     let replaced = pod_of(&groups["with"]);
 
@@ -92,7 +80,7 @@ pub(super) fn khepri_leader(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 fn waits_for_tables(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
-    if gave_up(broker, &GAVE_UP_TABLES) {
+    if gave_up(broker, Name::NoTables.pattern()) {
         return true;
     }
 
@@ -113,7 +101,7 @@ fn waits_for_leader(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
     let silent = silent_for(snapshot, broker).unwrap_or(i64::MAX).min(broker.runs_for(snapshot));
     let is_in_vain = silent > ELECTION || is_deadlocked(snapshot, broker);
     let waits = has_khepri && broker.phase() == BootPhase::MetadataStore && is_in_vain;
-    (broker.pod.is_running() && waits) || gave_up(broker, &GAVE_UP_LEADER)
+    (broker.pod.is_running() && waits) || gave_up(broker, Name::NoLeader.pattern())
 }
 
 /// Returns whether the broker needs peers that Kubernetes creates only after it has booted. That is
@@ -246,7 +234,7 @@ fn log_of_wait(broker: &BrokerSnapshot) -> Option<String> {
     let message = match failure::last_reasons(broker).into_iter().next() {
         Some(reason) => reason,
         None if matches!(broker.phase(), BootPhase::WaitingForTables { .. }) => {
-            failure::without_stamp(last_step(broker)?)
+            events::without_stamp(last_step(broker)?)
         }
         None => return None,
     };

@@ -1,36 +1,18 @@
 //! Rules for the Erlang cookie. Brokers with different cookies cannot connect to each other.
 
 use std::cmp::Reverse;
-use std::sync::LazyLock;
-
-use regex::Regex;
 
 use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::Finding;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, IN_SECRET, Snapshot};
 use crate::commands::recover::evidence::last_run;
 use crate::error::code::ErrorCode;
+use crate::rabbitmq::log::events;
 use crate::rabbitmq::pod_of;
-use crate::system::pattern::pattern;
+use crate::release::catalogue::Name;
 use crate::system::secret::Fingerprint;
 use crate::system::timestamp::Timestamp;
 use crate::text::mqctl;
-
-static REJECTED: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        "Connection attempt from (disallowed )?node '?(?<node>[^' ]+)'?\
-         ( rejected\\. Invalid challenge reply| \\*\\*)",
-    )
-});
-static UNREADABLE: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        "Cookie file (?<path>\\S+) must be accessible by owner only\
-         |Error when reading (?<read>\\S+\\.erlang\\.cookie): \\w+\
-         |Failed to create cookie file '[^']+': \\w+\
-         |Too short cookie string\
-         |contents do not match RABBITMQ_ERLANG_COOKIE",
-    )
-});
 
 /// Symptom: the log contains `rejected. Invalid challenge reply`, and a broker waits although all
 /// others form a cluster.
@@ -46,7 +28,7 @@ pub(super) fn mismatch(snapshot: &Snapshot) -> Option<Finding> {
 
     let cookies = groups.iter().map(|(cookie, pods)| format!("{cookie}: {}", pods.join(", ")));
     let rejection = snapshot.brokers.iter().find_map(|broker| {
-        let peer = pod_of(&REJECTED.captures(&broker.log)?["node"]);
+        let peer = pod_of(&Name::CookieRejected.pattern().captures(&broker.log)?["node"]);
         Some(format!("log of {}: connection attempt from {peer} rejected", broker.name()))
     });
 
@@ -97,7 +79,7 @@ fn rejected_peer(snapshot: &Snapshot) -> Option<Finding> {
             let Some(wrong) = broker_with_wrong_cookie(snapshot, broker, line) else { continue };
 
             let finding = wrong_cookie(&[wrong.name()])
-                .evidence(format!("log of {}: {}", broker.name(), failure::without_stamp(line)))
+                .evidence(format!("log of {}: {}", broker.name(), events::without_stamp(line)))
                 .fix(mqctl!["credentials", "verify", snapshot.profile.name]);
             return Some(finding);
         }
@@ -113,7 +95,7 @@ fn broker_with_wrong_cookie<'a>(
     broker: &'a BrokerSnapshot,
     line: &str,
 ) -> Option<&'a BrokerSnapshot> {
-    let caller = REJECTED.captures(line)?.name("node")?.as_str();
+    let caller = Name::CookieRejected.pattern().captures(line)?.name("node")?.as_str();
     let pod = pod_of(caller);
     let peer = snapshot.brokers.iter().find(|peer| peer.name() == pod && pod != broker.name())?;
     let are_both_read = broker.cookie().is_some() && peer.cookie().is_some();
@@ -131,7 +113,9 @@ fn broker_with_wrong_cookie<'a>(
 /// group; or the cookie is empty.
 /// Source: docker-library/rabbitmq issues 318, 571.
 pub(super) fn unusable_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let evidence = if let Some(event) = failure::event_of_stopped_broker(broker, &UNREADABLE) {
+    let evidence = if let Some(event) =
+        failure::event_of_stopped_broker(broker, Name::CookieUnusable.pattern())
+    {
         format!("log: {event}")
     } else {
         let mode = broker.probe.cookie_mode.as_ref().filter(|mode| !mode.ends_with("00"))?;

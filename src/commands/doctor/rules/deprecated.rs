@@ -12,29 +12,18 @@ use serde_json::Value;
 use super::rejected::{captured_names, failed_start, quoted, reasons_with, running_tag};
 use crate::chart::find_in;
 use crate::chart::settings::{Place, Setting};
-use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::Finding;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
+use crate::rabbitmq::log::events;
 use crate::rabbitmq::versions::Series;
+use crate::release::catalogue::Name;
 use crate::system::pattern::pattern;
 use crate::text::Text;
 
-static DENIED_AT_START: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        "`(?<feature>\\w+)`: can't deny deprecated feature\
-         |failed_to_deny_deprecated_features,\\[(?<features>[^\\]]*)\\]",
-    )
-});
 /// A broker logs this as an error if the feature is denied, and as a warning if it is permitted.
 static DENIED_TO_CLIENT: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^Deprecated features: `(?<feature>\w+)`: "));
-static GLOBAL_QOS_REFUSED: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(
-        "operation basic.consume caused a connection exception not_implemented: \
-         .* does not support global qos",
-    )
-});
 
 const GLOBAL_QOS: &str = "global_qos";
 
@@ -66,8 +55,8 @@ const PERMIT_RISK: &str =
 /// Cause: this version denies a feature that the cluster uses.
 /// Source: RabbitMQ documentation, Deprecated Features.
 pub(super) fn denied_at_start(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons_with(broker, &DENIED_AT_START)?;
-    let features = captured_names(&DENIED_AT_START, &reasons);
+    let reasons = reasons_with(broker, Name::DeniedAtStart.pattern())?;
+    let features = captured_names(Name::DeniedAtStart.pattern(), &reasons);
     let title = format!(
         "{} does not start: its version does not permit {}, which the cluster uses",
         broker.name(),
@@ -132,7 +121,7 @@ fn failing_clients(
 /// While `global_qos` is permitted, quorum queues and streams close the connection of a consumer
 /// that uses it.
 fn refused_global_prefetch(snapshot: &Snapshot) -> Option<Finding> {
-    let refusals = LoggedErrors::find(snapshot, &GLOBAL_QOS_REFUSED);
+    let refusals = LoggedErrors::find(snapshot, Name::GlobalPrefetch.pattern());
     let title = "consumers are refused: quorum queues and streams do not support a global prefetch";
     let finding = Finding::warning(ErrorCode::Deprecated, title)
         .evidence(refusals.quote("")?)
@@ -170,7 +159,7 @@ impl<'a> LoggedErrors<'a> {
     fn find(snapshot: &'a Snapshot, pattern: &Regex) -> Self {
         let mut logged = Self { pods: Vec::new(), errors: Vec::new() };
         for broker in snapshot.running() {
-            let mut errors = failure::errors(&broker.log);
+            let mut errors = events::errors(&broker.log);
             errors.retain(|error| pattern.is_match(error));
             if !errors.is_empty() {
                 logged.pods.push(broker.name());

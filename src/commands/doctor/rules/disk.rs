@@ -1,24 +1,18 @@
 //! The rule for full volumes.
 
-use std::sync::LazyLock;
-
-use regex::Regex;
-
 use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
-use crate::system::pattern::pattern;
+use crate::release::catalogue::Name;
 use crate::text::Text;
 use crate::ui::output;
-
-static FULL: LazyLock<Regex> = LazyLock::new(|| pattern(r"\benospc\b|[Nn]o space left on device"));
 
 /// Symptom: the broker stops during its boot with `{error,enospc}`, and restarts again and again.
 /// Cause: its volume is full, and a start has to write to it.
 /// Source: seen with RabbitMQ 4.0.5; RabbitMQ documentation, Disk Alarms.
 pub(super) fn full(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let event = failure::event_of_stopped_broker(broker, &FULL)?;
+    let event = failure::event_of_stopped_broker(broker, Name::VolumeFull.pattern())?;
 
     let title = format!("the volume of {} is full, so that the broker cannot boot", broker.name());
     let finding = Finding::error(ErrorCode::DiskAlarm, title)

@@ -1,9 +1,7 @@
 //! Rules for name resolution. A broker that finds no address for its peers waits as if they were
 //! down.
 
-use std::sync::LazyLock;
 
-use regex::Regex;
 
 use crate::chart::settings::{Place, Setting};
 use crate::commands::doctor::failure;
@@ -11,19 +9,15 @@ use crate::commands::doctor::finding::Finding;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
+use crate::release::catalogue::Name;
 use crate::release::lint::publishing;
 use crate::release::state::{BrokerPod, PodState};
-use crate::system::pattern::pattern;
 use crate::system::units::is_dns_name;
 use crate::text::mqctl;
 
 /// Seconds until a new address must be known. The Service names a pod at once, but DNS servers
 /// cache answers for 30 s.
 const DNS_DELAY: i64 = 60;
-
-static NO_NAME: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"epmd error for host (?<host>[^:]+): (?<why>nxdomain|timeout|address)|no_epmd_port")
-});
 
 /// Symptom: a broker that starts finds no peer, and waits as if all were down. Brokers that run are
 /// not affected.
@@ -187,8 +181,8 @@ pub(super) fn unresolved_host(snapshot: &Snapshot, broker: &BrokerSnapshot) -> O
         return None;
     }
 
-    let event = failure::event_of_stopped_broker(broker, &NO_NAME)?;
-    let host = NO_NAME.captures(&event)?.name("host");
+    let event = failure::event_of_stopped_broker(broker, Name::UnresolvedHost.pattern())?;
+    let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host");
     let host = host.map_or("the host name of a peer", |host| host.as_str());
 
     let risk =

@@ -1,23 +1,16 @@
 //! The rule for a force boot that is still enabled, by a file on a broker's volume or by a setting
 //! of its pod.
 
-use std::sync::LazyLock;
-
-use regex::Regex;
-
 use crate::chart;
 use crate::commands::doctor::finding::Finding;
-use crate::commands::doctor::known_messages;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::commands::recover::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::commands::recover::planner::start_first::FORCE_BOOT_MARKER;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::Container;
 use crate::rabbitmq::log::stamp::Stamp;
+use crate::release::catalogue::Name;
 use crate::text::mqctl;
-
-static FORCED: LazyLock<Regex> =
-    LazyLock::new(|| known_messages::any_of(known_messages::FORCED_BOOT));
 
 /// Symptom: after a full shutdown, each broker loads its own copy of the metadata.
 /// Cause: a force boot is still enabled. This can be a file on the volume, a value of the chart, or
@@ -76,7 +69,9 @@ fn reading_with_file(broker: &BrokerSnapshot) -> Option<&BrokerReading> {
 /// The start script of an image or a chart prints these words, so their line has no stamp of the
 /// broker.
 fn is_forced_by_script(log: &str) -> bool {
-    log.lines().any(|line| FORCED.is_match(line) && Stamp::find(line.as_bytes()).is_none())
+    log.lines().any(|line| {
+        Name::ForcedBoot.pattern().is_match(line) && Stamp::find(line.as_bytes()).is_none()
+    })
 }
 
 /// Returns whether the container forces a boot. If it has the variable, the variable decides,

@@ -8,6 +8,7 @@ use crate::commands::doctor::finding::{Finding, pods_do};
 use crate::commands::doctor::remedy;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
+use crate::release::catalogue::Origin;
 use crate::release::state::PodState;
 use crate::system::pattern::pattern;
 use crate::text::{Text, mqctl, text};
@@ -59,7 +60,7 @@ fn no_image(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Finding {
 
     if WITHDRAWN.is_match(image) {
         finding.evidence(WITHDRAWN_IN).fix(replace_withdrawn_image(snapshot))
-    } else if let Some(remedy) = remedy::find(&remedy::IMAGE, &messages, snapshot, first) {
+    } else if let Some(remedy) = remedy::find(Origin::Registry, &messages, snapshot, first) {
         finding.fix(remedy.fix)
     } else {
         let install = mqctl!["install", snapshot.profile.name];

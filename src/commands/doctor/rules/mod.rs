@@ -20,6 +20,7 @@ mod force_boot;
 mod helm;
 mod image;
 mod lint;
+mod logged;
 mod not_ready;
 mod operator;
 mod queues;
@@ -118,7 +119,13 @@ pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     }
 
     let unexplained = not_ready::unexplained(snapshot, &findings);
-    findings.extend(unexplained.into_iter().map(|finding| (Layer::Boot, finding)));
+    for finding in unexplained {
+        // The peers of a broker with a damaged file wait for it, so the file is the cause.
+        let layer = if finding.code == ErrorCode::DamagedData { Layer::Start } else { Layer::Boot };
+        findings.push((layer, finding));
+    }
+
+    logged::add(snapshot, &mut findings);
     findings
 }
 

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 
 use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::{Finding, Layer, pods_do};
-use crate::commands::doctor::remedy::{self, Remedy};
+use crate::commands::doctor::remedy::Remedy;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::BootPhase;
+use crate::rabbitmq::log::events;
+use crate::release::catalogue::{self, Origin};
 use crate::release::lint;
 use crate::release::state::PodState;
 use crate::system::timestamp::Timestamp;
@@ -92,14 +94,15 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
 /// Returns the remedy for a known message in the log of a failed start, or of Kubernetes about the
 /// pod.
 fn find_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Remedy> {
-    let mut sources = Vec::new();
-    if matches!(broker.pod.state, PodState::Crashed(_)) || fails_again(broker) {
-        sources.push(failure::last_reasons(broker));
-        sources.push(failure::hints(broker));
-    }
-    sources.push(kubernetes_messages(broker));
+    let has_failed = matches!(broker.pod.state, PodState::Crashed(_)) || fails_again(broker);
+    let in_log = [&broker.log, &broker.previous_log]
+        .into_iter()
+        .filter(|_| has_failed)
+        .find_map(|log| catalogue::explain_start(&[Origin::Start], log));
 
-    sources.iter().find_map(|lines| remedy::find(&remedy::START, lines, snapshot, broker))
+    let found = in_log
+        .or_else(|| catalogue::find(&[Origin::Pod, Origin::Start], &kubernetes_messages(broker)))?;
+    Some(Remedy::new(found, snapshot, broker))
 }
 
 fn kubernetes_messages(broker: &BrokerSnapshot) -> Vec<String> {
@@ -121,11 +124,20 @@ fn not_ready(
 
     let pods = names(brokers);
     let title = format!("{} not {goal}: {reason}", pods_do(&pods, "does", "do"));
-    Finding::error(ErrorCode::NotReady, title)
+    let (code, risk) = match remedy {
+        Some(remedy) => (remedy.code, remedy.risk.as_str()),
+        None => (ErrorCode::NotReady, "none"),
+    };
+    let warning = if code == ErrorCode::DamagedData {
+        ""
+    } else {
+        "; never delete a volume to make a broker start"
+    };
+    Finding::error(code, title)
         .subjects(pods)
         .evidence_lines(evidence(brokers, remedy))
         .fix(fix)
-        .risk("none; never delete a volume to make a broker start")
+        .risk(format!("{risk}{warning}"))
 }
 
 fn evidence(brokers: &[&BrokerSnapshot], remedy: Option<&Remedy>) -> Vec<String> {
@@ -191,8 +203,8 @@ fn has_certainly_failed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
 /// Returns whether the last two starts both ended with an error, so that waiting does not help.
 fn fails_again(broker: &BrokerSnapshot) -> bool {
     broker.pod.restarts > 0
-        && !failure::reasons(&broker.log).is_empty()
-        && !failure::reasons(&broker.previous_log).is_empty()
+        && !events::reasons(&broker.log).is_empty()
+        && !events::reasons(&broker.previous_log).is_empty()
 }
 
 /// Returns why the broker failed, or else its last error, or else the last event in its log.
@@ -203,6 +215,6 @@ fn last_messages(broker: &BrokerSnapshot) -> Vec<String> {
     }
 
     let logs = &broker.untrusted_logs;
-    let error = logs.iter().find_map(|log| failure::errors(log).pop());
-    error.or_else(|| logs.iter().find_map(|log| failure::last_event(log))).into_iter().collect()
+    let error = logs.iter().find_map(|log| events::most_telling(log));
+    error.or_else(|| logs.iter().find_map(|log| events::last_event(log))).into_iter().collect()
 }

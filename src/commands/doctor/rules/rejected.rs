@@ -1,31 +1,23 @@
 //! Rules for brokers that refuse to start because of an earlier start or an upgrade.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use regex::Regex;
 
+use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
-use crate::commands::doctor::{failure, known_messages};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::versions::Series;
-use crate::system::pattern::pattern;
+use crate::release::catalogue::Name;
 use crate::text::{Text, mqctl, text};
-
-static LOCK: LazyLock<Regex> =
-    LazyLock::new(|| known_messages::any_of(known_messages::UPGRADE_LOCK));
-static UNSUPPORTED: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"Feature flags: `(?<flag>[\w.]+)`: unsupported; aborting"));
-static REQUIRED: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"`(?<flag>[\w.]+)`: required feature flag not enabled"));
 
 /// Symptom: each start ends with `previous_upgrade_failed`.
 /// Cause: a broker of RabbitMQ 3 was killed during its first start or during a schema upgrade, and
 /// its lock file is still on the volume.
 /// Source: RabbitMQ 3.x, `rabbit_upgrade.erl`, `ensure_backup_taken`.
 pub(super) fn upgrade_lock(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons_with(broker, &LOCK)?;
+    let reasons = reasons_with(broker, Name::UpgradeLock.pattern())?;
 
     let title = format!(
         "{} was killed during a schema upgrade, and its lock file blocks each start",
@@ -51,8 +43,8 @@ pub(super) fn feature_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
 }
 
 fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons_with(broker, &REQUIRED)?;
-    let flags = captured_names(&REQUIRED, &reasons);
+    let reasons = reasons_with(broker, Name::FlagRequired.pattern())?;
+    let flags = captured_names(Name::FlagRequired.pattern(), &reasons);
     let noun = if flags.len() == 1 { "flag" } else { "flags" };
     let title = format!(
         "{} does not start: its version needs the feature {noun} {}",
@@ -73,7 +65,7 @@ fn missing_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding>
 /// If the cluster also lost its metadata, there is no finding here, because METADATA-LOST names the
 /// fix.
 fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
-    let reasons = reasons_with(broker, &UNSUPPORTED)?;
+    let reasons = reasons_with(broker, Name::FlagUnsupported.pattern())?;
     let previous = running_tag(snapshot)?;
     if snapshot.evidence.damaged().next().is_some() {
         return None;
@@ -82,7 +74,7 @@ fn unsupported_flag(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Find
     let title = format!(
         "{} does not start: the other brokers do not support its feature flag {}",
         broker.name(),
-        quoted(&captured_names(&UNSUPPORTED, &reasons))
+        quoted(&captured_names(Name::FlagUnsupported.pattern(), &reasons))
     );
 
     let mut fix = snapshot.upgrade_with(Text::setting(snapshot.profile.line_for_tag(previous)));

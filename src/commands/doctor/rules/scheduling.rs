@@ -8,6 +8,7 @@ use crate::commands::doctor::remedy;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::commands::recover::strategy::{self, Strategy};
 use crate::error::code::ErrorCode;
+use crate::release::catalogue::Origin;
 use crate::release::state::PodState;
 use crate::text::{mqctl, text};
 
@@ -24,7 +25,7 @@ pub(super) fn admission(snapshot: &Snapshot) -> Option<Finding> {
     let first = rejected.first()?;
     let message = first.pod.state.to_string();
 
-    let remedy = remedy::find(&remedy::ADMISSION, slice::from_ref(&message), snapshot, first);
+    let remedy = remedy::find(Origin::Admission, slice::from_ref(&message), snapshot, first);
     let fix = if let Some(remedy) = remedy {
         remedy.fix
     } else if let Some(advice) = refusal::values_to_change(&message, snapshot.profile.keys()) {
@@ -53,7 +54,7 @@ pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Op
         "" => "the default",
         class => class,
     };
-    let remedy = remedy::find(&remedy::CLAIM, broker.claim_warning.as_slice(), snapshot, broker);
+    let remedy = remedy::find(Origin::Claim, broker.claim_warning.as_slice(), snapshot, broker);
     let fix = match remedy {
         Some(remedy) => remedy.fix,
         None => with_remark(
@@ -126,7 +127,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
 
     let remedy = brokers.iter().find_map(|broker| {
         let messages = slice::from_ref(scheduler_message(broker)?);
-        remedy::find(&remedy::SCHEDULER, messages, snapshot, broker)
+        remedy::find(Origin::Scheduler, messages, snapshot, broker)
     });
     let fix = match remedy {
         Some(remedy) => remedy.fix,

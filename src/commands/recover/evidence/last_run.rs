@@ -8,6 +8,7 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use super::broker_reading::PeerEvent;
+use crate::rabbitmq::log::events::START;
 use crate::rabbitmq::log::trusted::strip_colours;
 use crate::rabbitmq::pod_of;
 use crate::system::pattern::pattern;
@@ -20,11 +21,6 @@ static TIME: LazyLock<Regex> = LazyLock::new(|| {
 static PEER: LazyLock<Regex> = LazyLock::new(|| {
     pattern(r"^[^<]*<[0-9.]+> rabbit on node '(?<node>[^']+)' (?<what>down|up)\s*$")
 });
-
-/// The first words that a starting broker logs. They can be anywhere in a line: the console mixes
-/// banner and log.
-pub(crate) static START: LazyLock<Regex> =
-    LazyLock::new(|| pattern(r"log handlers are now ACTIVE|Starting RabbitMQ [0-9]"));
 
 /// The end of a run in which the broker served clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

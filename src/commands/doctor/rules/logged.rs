@@ -1,0 +1,90 @@
+//! Findings from the known messages in the logs of running brokers.
+
+use crate::commands::doctor::finding::{Finding, Layer};
+use crate::commands::doctor::remedy;
+use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
+use crate::commands::recover::evidence::last_run;
+use crate::rabbitmq::log::trusted::{self, Complaint};
+use crate::release::catalogue::{self, Match, Origin};
+use crate::system::units::count;
+
+/// Seconds for which a message counts. A problem that still exists is logged again.
+const RECENT: i64 = 600;
+/// The maximum number of characters that are quoted of a message.
+const LONGEST_QUOTE: usize = 300;
+
+struct Occurrence<'a> {
+    broker: &'a BrokerSnapshot,
+    user: Option<String>,
+    found: Match,
+}
+
+/// Adds a finding for each recent message. A message about a state, such as a virtual host that is
+/// down, only becomes evidence of the finding for that state: the log does not say when it ends.
+pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
+    let mut groups: Vec<Vec<Occurrence<'_>>> = Vec::new();
+    for occurrence in snapshot.running().flat_map(|broker| occurrences(snapshot, broker)) {
+        let message = occurrence.found.message;
+        match groups.iter_mut().find(|group| std::ptr::eq(group[0].found.message, message)) {
+            Some(group) => group.push(occurrence),
+            None => groups.push(vec![occurrence]),
+        }
+    }
+
+    let of_rules = findings.len();
+    for group in &groups {
+        let Occurrence { broker, found, .. } = &group[0];
+        let confirmed =
+            findings[..of_rules].iter_mut().find(|(_, finding)| finding.code == found.message.code);
+
+        match (found.message.origin, confirmed) {
+            (Origin::State, Some((_, finding))) => {
+                finding.evidence.push(format!("log of {}: {}", broker.name(), found.cause()));
+            }
+            (Origin::State, None) | (_, Some(_)) => {}
+            (Origin::Client, None) => findings.push((Layer::Access, finding(snapshot, group))),
+            (_, None) => findings.push((Layer::Broker, finding(snapshot, group))),
+        }
+    }
+}
+
+fn occurrences<'a>(snapshot: &Snapshot, broker: &'a BrokerSnapshot) -> Vec<Occurrence<'a>> {
+    let mut occurrences = Vec::new();
+    for Complaint { stamp, is_refusal, user, text } in
+        trusted::complaints(&broker.untrusted_logs[0])
+    {
+        let is_recent = last_run::time(&stamp).is_some_and(|time| snapshot.now.0 - time.0 < RECENT);
+        let origins: &[Origin] = match (is_refusal, is_recent) {
+            (true, true) => &[Origin::Client],
+            (true, false) => &[],
+            (false, true) => &[Origin::Broker, Origin::State],
+            (false, false) => &[Origin::State],
+        };
+        if let Some(found) = catalogue::find_at_start(origins, &text) {
+            occurrences.push(Occurrence { broker, user, found });
+        }
+    }
+    occurrences
+}
+
+fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
+    let Occurrence { broker, user, found } = &group[group.len() - 1];
+    let message = found.message;
+
+    let mut pods: Vec<&str> = group.iter().map(|occurrence| occurrence.broker.name()).collect();
+    pods.dedup();
+    let mut frequency =
+        format!("{} in the last {} minutes", count(group.len(), "time"), RECENT / 60);
+    if let Some(user) = user {
+        frequency += &format!(", last by the user `{user}`");
+    }
+    let quote: String = found.line.chars().take(LONGEST_QUOTE).collect();
+
+    let new = if message.minor { Finding::information } else { Finding::warning };
+    new(message.code, found.cause())
+        .subjects(pods)
+        .evidence(format!("log of {}: {quote}", broker.name()))
+        .evidence(frequency)
+        .fix(remedy::fix(found, snapshot, broker))
+        .risk(&message.risk)
+}

@@ -1,0 +1,43 @@
+//! Notices that a broker has failed twice in the same way, so that waiting longer does not help.
+
+use std::collections::BTreeMap;
+
+use super::rollout::Rollout;
+use crate::rabbitmq::log::{events, trusted};
+use crate::release::catalogue::{self, Origin};
+use crate::release::state::BrokerPod;
+
+/// The failed starts that one wait has seen.
+#[derive(Default)]
+pub(super) struct FailedStarts {
+    /// The time of the first start, by the id of the pod and the reason of the failure.
+    first: BTreeMap<(String, String), String>,
+}
+
+impl FailedStarts {
+    /// Records the last start of this pod. Returns whether an earlier one failed in the same way.
+    pub(super) fn repeats(&mut self, rollout: &Rollout, pod: &BrokerPod) -> bool {
+        // Kubernetes may still replace a pod that was created from an earlier template.
+        let newest = rollout.stateful_set.as_ref().and_then(|set| set.revision.as_ref());
+        if newest.zip(pod.revision.as_ref()).is_some_and(|(newest, own)| newest != own) {
+            return false;
+        }
+
+        let reason = rollout.logs.get(&pod.name).and_then(|log| lasting_reason(log));
+        let Some((reason, started)) = reason.zip(pod.started.as_ref()) else { return false };
+        self.first.entry((pod.uid.clone(), reason)).or_insert_with(|| started.clone()) != started
+    }
+}
+
+/// Returns why the start failed, unless the next one may succeed by itself. Numbers are left out,
+/// because those of Erlang processes differ from start to start.
+fn lasting_reason(log: &str) -> Option<String> {
+    let log = trusted::trusted(log);
+    let reason = events::reasons(&log).into_iter().next()?;
+
+    let known = catalogue::explain_start(&[Origin::Start, Origin::Rule], &log);
+    if known.is_some_and(|known| known.message.transient) {
+        return None;
+    }
+    Some(reason.chars().filter(|character| !character.is_ascii_digit()).take(200).collect())
+}

@@ -1,0 +1,596 @@
+# Messages of kubectl, Helm, the API server, the scheduler, registries and the kubelet.
+# `KnownMessage` in mod.rs describes the fields. The first message that matches a line is used.
+
+- cause: the API server does not answer
+  code: UNREACHABLE
+  origin: pasted
+  patterns:
+    - Unable to connect to the server
+    - Kubernetes cluster unreachable
+    - was refused - did you specify
+  fix: check the network and the kubeconfig
+  risk: none
+  source: Kubernetes documentation, Troubleshooting kubectl
+  example: 'Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout'
+
+- cause: the kubeconfig has no context of this name
+  code: CONTEXT
+  origin: pasted
+  patterns:
+    - context ".*" does not exist
+    - context was not found
+  run: kubectl config get-contexts
+  risk: none
+  source: Kubernetes documentation, Troubleshooting kubectl
+  example: 'error: context "prod" does not exist'
+
+- cause: you lack a permission in the cluster
+  code: RIGHTS
+  origin: pasted
+  patterns:
+    - 'is forbidden: User .*cannot'
+  fix: ask an administrator for the permission that the message names
+  risk: none
+  source: Kubernetes documentation, Authorization
+  example: 'pods is forbidden: User "ann" cannot list resource "pods" in API group ""'
+
+- cause: the namespace is being deleted
+  code: NAMESPACE
+  origin: pasted
+  patterns:
+    - because it is being terminated
+  fix: wait until it is gone, or use another namespace
+  risk: the deletion includes the volume claims
+  source: Kubernetes documentation, Namespaces
+  example: unable to create new content in namespace shop because it is being terminated
+
+- cause: a quota rejects an object
+  code: ADMISSION
+  origin: pasted
+  patterns:
+    - exceeded quota
+    - failed quota
+  fix: request less in the profile, or ask for a larger quota
+  risk: none
+  source: Kubernetes documentation, Resource Quotas
+  example: 'pods "q-0" is forbidden: exceeded quota: small, requested: limits.cpu=2'
+
+- cause: a policy rejects an object
+  code: ADMISSION
+  origin: pasted
+  patterns:
+    - violates PodSecurity
+    - admission webhook.*denied
+  fix: change the field that the message names
+  risk: none
+  source: Kubernetes documentation, Pod Security Admission
+  example: 'pods "q-0" is forbidden: violates PodSecurity "restricted:latest": runAsUser=0'
+
+- cause: another Helm process works on the release, or was interrupted
+  code: HELM-PENDING
+  origin: pasted
+  patterns:
+    - another operation \(install/upgrade/rollback\) is in progress
+    - has no deployed releases
+  run: mqctl unlock {name}
+  risk: a rollback may restart pods
+  source: helm/helm issues 4558, 7476
+  example: 'Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress'
+
+- cause: the chart does not find the existing password or Erlang cookie
+  code: HELM-PASSWORDS
+  origin: pasted
+  patterns:
+    - PASSWORDS ERROR
+  run: mqctl plan {name}
+  risk: none; but the brokers would refuse a new password
+  source: bitnami/charts issues 4939, 7079
+  example: 'PASSWORDS ERROR: You must provide your current passwords when upgrading the release.'
+
+- cause: the Helm release record uses a removed Kubernetes API
+  code: RECORD-API
+  origin: pasted
+  patterns:
+    - current release manifest contains removed kubernetes api
+  run: mqctl doctor {name}
+  risk: none
+  source: Helm documentation, Deprecated Kubernetes APIs
+  example: 'Error: UPGRADE FAILED: current release manifest contains removed kubernetes api(s) for this kubernetes version'
+
+- cause: an object of the chart exists, but does not belong to the release
+  code: OWNERSHIP
+  origin: pasted
+  patterns:
+    - invalid ownership metadata
+  run: mqctl plan {name}
+  risk: none; but a deleted Secret takes the Erlang cookie with it
+  source: helm/charts issue 8510
+  example: 'Service "q" exists and cannot be imported into the current release: invalid ownership metadata'
+
+- cause: the change affects an immutable field of the StatefulSet
+  code: IMMUTABLE
+  origin: pasted
+  patterns:
+    - updates to statefulset spec for fields other than
+  run: mqctl upgrade {name} --recreate-statefulset
+  risk: none
+  source: helm/charts issues 6885, 7070
+  example: 'spec: Forbidden: updates to statefulset spec for fields other than ''replicas'' and ''template'' are forbidden'
+
+- cause: the chart refuses images that are not Bitnami's
+  code: IMG
+  origin: pasted
+  patterns:
+    - Original containers have been substituted
+  setting: 'values: {global: {security: {allowInsecureImages: true}}}'
+  risk: none
+  source: bitnami/charts issue 30850
+  example: 'ERROR: Original containers have been substituted for unrecognized ones.'
+
+- cause: a node cannot be drained while another broker is not ready
+  code: PDB-DRAIN
+  origin: pasted
+  patterns:
+    - would violate the pod's disruption budget
+  run: mqctl doctor {name}
+  risk: none; but without the budget, queues may lose their majority
+  source: rabbitmq/cluster-operator issues 18, 512
+  example: Cannot evict pod as it would violate the pod's disruption budget.
+
+- cause: the cluster has no StorageClass of this name
+  code: STORAGE-CLASS
+  origin: pasted
+  patterns:
+    - storageclass.storage.k8s.io ".*" not found
+  run: kubectl get storageclasses
+  risk: none
+  source: Kubernetes documentation, Storage Classes
+  example: storageclass.storage.k8s.io "fast" not found
+
+- cause: a claim gets no volume
+  code: PVC-PENDING
+  origin: pasted
+  patterns:
+    - unbound immediate PersistentVolumeClaims
+    - no persistent volumes available
+  run: kubectl get storageclasses
+  remark: 'then `storage: {class: …}` in the profile'
+  risk: none
+  source: bitnami/charts issues 2306, 4827
+  example: no persistent volumes available for this claim and no storage class is set
+
+- cause: an admission webhook does not answer
+  code: ADMISSION
+  origin: admission
+  patterns:
+    - failed calling webhook "(?<key>[^"]+)"
+  run: kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations
+  remark: names the Service behind {key}, which does not answer
+  risk: none
+  source: Kubernetes documentation, Admission Control
+  example: 'Internal error occurred: failed calling webhook "policy.example.com": connect: connection refused'
+
+- cause: the pod's service account does not exist
+  code: ADMISSION
+  origin: admission
+  patterns:
+    - serviceaccount "[^"]+" not found
+  run: mqctl upgrade {name}
+  risk: none
+  source: Kubernetes documentation, Admission Control
+  example: 'error looking up service account shop/q: serviceaccount "q" not found'
+
+- cause: no node has enough free {resource}
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - Insufficient (?<resource>cpu|memory|ephemeral-storage)
+  fix: request less, or add a node
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: smaller-request
+  risk: none
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 Insufficient memory.'
+
+- cause: no node can reach the pod's volume
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - volume node affinity conflict
+    - no available volume zone
+    - PersistentVolume's node affinity
+  fix: make room on a node that can reach it
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: node-of-volume
+  risk: none; but deleting the claim loses the data of this broker
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) didn''t match PersistentVolume''s node affinity.'
+
+- cause: the nodes are cordoned
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - were unschedulable
+    - 'unschedulable: \}'
+  run: kubectl uncordon NODE
+  remark: for a node that `kubectl get nodes` shows as SchedulingDisabled
+  risk: none
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) were unschedulable.'
+
+- cause: a node has the condition {taint}
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - taint\S* \{node\.kubernetes\.io/(?<taint>not-ready|unreachable|(disk|memory|pid)-pressure|network-unavailable)
+  run: kubectl describe nodes
+  remark: shows the node with the condition {taint}
+  risk: none
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) had untolerated taint {node.kubernetes.io/disk-pressure: }.'
+
+- cause: each broker demands a node of its own
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - anti-affinity
+  fix: add a node, or allow two brokers on one
+  setting: 'values: {affinity: {}}'
+  risk: two brokers on one node fail together
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) didn''t match pod anti-affinity rules.'
+
+- cause: a zone has no node for the pod
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - topology spread constraints
+  fix: add a node to the missing zone, or
+  setting: 'values: {topologySpreadConstraints: []}'
+  risk: brokers in one zone fail together
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) didn''t match pod topology spread constraints.'
+
+- cause: no node has the labels that the pod demands
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - node selector
+    - node affinity
+  run: kubectl get pod {pod} --output jsonpath={.spec.nodeSelector}{.spec.affinity.nodeAffinity}
+  remark: shows the labels that a node needs
+  risk: none
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) didn''t match Pod''s node affinity/selector.'
+
+- cause: the nodes have reached a limit of pods, volumes or ports
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - Too many pods
+    - max volume count
+    - free ports
+  fix: add a node
+  risk: none
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) exceed max volume count.'
+
+- cause: the pod does not tolerate the taint {taint}
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - taint\S* \{(?<taint>[^:}= ]+)
+  fix: add a toleration
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: toleration
+  risk: none
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) had untolerated taint {dedicated: database}.'
+
+- cause: the pod's volume claim is missing or is being deleted
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - '(?i:persistentvolumeclaim)'
+  run: kubectl get persistentvolumeclaims
+  risk: none
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: persistentvolumeclaim "data-q-0" not found.'
+
+- cause: the scheduler finds no node for the pod
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - 'nodes are available: '
+  run: kubectl describe pod {pod}
+  risk: none
+  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  example: '0/3 nodes are available: 3 node(s) had untolerated taint(s).'
+
+- cause: the storage has no room for the volume
+  code: PVC-PENDING
+  origin: claim
+  patterns:
+    - '(?i:resourceexhausted|not enough|insufficient|no space|quota|capacity)'
+  fix: free space in the storage behind the StorageClass, or delete the pending claim and take a smaller `storage.size`
+  run: mqctl upgrade {name}
+  risk: none
+  source: Kubernetes documentation, Persistent Volumes
+  example: 'failed to provision volume with StorageClass "fast": rpc error: code = ResourceExhausted'
+
+- cause: the registry limits the number of pulls
+  code: IMG
+  origin: registry
+  patterns:
+    - toomanyrequests
+    - '429 Too Many Requests'
+    - rate limit
+  setting: 'image: {repository: REGISTRY/rabbitmq}'
+  risk: none
+  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  example: 'Failed to pull image "rabbitmq:4": 429 Too Many Requests'
+
+- cause: the image does not exist for the architecture of the node
+  code: IMG
+  origin: registry
+  patterns:
+    - no match for platform
+    - no matching manifest
+  fix: use an `image` for the architecture of the nodes
+  run: mqctl upgrade {name}
+  risk: none
+  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  example: 'Failed to pull image "rabbitmq:4": no match for platform in manifest: not found'
+
+- cause: the node does not trust the registry's certificate
+  code: IMG
+  origin: registry
+  patterns:
+    - x509
+    - certificate
+  fix: add the registry's certificate authority to the container runtime of each node
+  risk: none
+  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  example: 'Failed to pull image "rabbitmq:4": x509: certificate signed by unknown authority'
+
+- cause: the node cannot reach the registry
+  code: IMG
+  origin: registry
+  patterns:
+    - no such host|i/o timeout|deadline exceeded|TLS handshake timeout
+    - connection refused|no route to host|connection reset
+  setting: 'image: {repository: REGISTRY/rabbitmq}'
+  risk: none
+  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  example: 'Failed to pull image "rabbitmq:4": dial tcp: lookup hub.example.com: no such host'
+
+- cause: the node lacks the image, and may not pull it
+  code: IMG
+  origin: registry
+  patterns:
+    - ErrImageNeverPull
+  fix: set the pull policy `IfNotPresent`
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: pull-policy
+  risk: none
+  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  example: 'Error: ErrImageNeverPull'
+
+- cause: the node's disk has no room for the image
+  code: IMG
+  origin: registry
+  patterns:
+    - no space left on device
+  fix: delete unused images on the node, or enlarge its disk
+  risk: none
+  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  example: 'Failed to pull image "rabbitmq:4": write /var/lib/containerd/data: no space left on device'
+
+- cause: the registry demands a login
+  code: IMG
+  origin: registry
+  patterns:
+    - '(?i:unauthorized|authentication required|no basic auth credentials|403 forbidden)'
+    - '(?i:access (to the resource is )?denied|authorization failed)'
+  fix: add a pull Secret
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: pull-secret
+  risk: none
+  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  example: 'Failed to pull image "rabbitmq:4": unexpected status: 401 Unauthorized'
+
+- cause: the image cannot be pulled
+  code: IMG
+  origin: pasted
+  patterns:
+    - ImagePullBackOff|ErrImagePull|Failed to pull image
+  fix: correct `image` in the profile
+  run: mqctl install {name}
+  risk: none
+  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  example: 'Failed to pull image "rabbitmq:4": not found'
+
+- cause: Kubernetes cannot confirm that its user is not root
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - image will run as root|image has non-numeric user
+  fix: set a numeric `runAsUser`
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: numeric-user
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: container has runAsNonRoot and image will run as root
+
+- cause: a Secret that it needs does not exist
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - secret "[^"]+" not found
+    - references non-existent secret key
+  run: mqctl recover {name}
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: 'Error: secret "q-rabbitmq" not found'
+
+- cause: the Secret {secret} has no key `{key}`
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - couldn't find key (?<key>\S+) in Secret (?<secret>\S+)
+  run: mqctl upgrade {name}
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: 'Error: couldn''t find key password in Secret shop/q'
+
+- cause: the ConfigMap `{key}` does not exist
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - configmap "(?<key>[^"]+)" not found
+  run: mqctl upgrade {name}
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: 'MountVolume.SetUp failed for volume "conf" : configmap "q" not found'
+
+- cause: its volume is still attached to another node
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - Multi-Attach error for volume
+  fix: detach it from that node
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: detach-volume
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: Multi-Attach error for volume "pvc-1" Volume is already exclusively attached to one node
+
+- cause: the file system of its volume is damaged
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - '''fsck'' found errors on device'
+    - UNEXPECTED INCONSISTENCY
+  fix: take a snapshot of the volume, and run `fsck` on its node
+  risk: '`fsck` may remove damaged files'
+  source: kubernetes/kubernetes issue 94970; longhorn/longhorn issue 2644
+  example: 'MountVolume.MountDevice failed for volume "pvc-1" : ''fsck'' found errors on device /dev/sdb but could not correct them'
+
+- cause: its volumes are not mounted in time
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - Unable to attach or mount volumes
+  run: kubectl get volumeattachments
+  remark: shows the node that has the volume
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: 'Unable to attach or mount volumes: unmounted volumes=[data]: timed out waiting for the condition'
+
+- cause: its init container {key} fails
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - '^init container (?<key>\S+) failed'
+  run: kubectl logs {pod} --container {key}
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: 'init container chown failed: Error, exit code 1'
+
+- cause: the network of its node does not work
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - Failed to create pod sandbox
+  run: kubectl get pods --all-namespaces --field-selector spec.nodeName={node}
+  remark: shows whether its network plugin runs
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: 'Failed to create pod sandbox: rpc error: failed to setup network for sandbox'
+
+- cause: its image does not contain the program that the chart starts
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - OCI runtime create failed.* exec
+    - executable file not found
+  fix: use an `image` that is made for this chart
+  run: mqctl upgrade {name}
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: 'exec: "bash": executable file not found in $PATH'
+
+- cause: its volume cannot be mounted
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - '(AttachVolume|MountVolume|MountDevice|WaitForAttach)\S* failed for volume'
+  fix: check the storage behind the volume
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: describe-volume
+  risk: none
+  source: kubelet, `kuberuntime` and `volumemanager`
+  example: 'AttachVolume.Attach failed for volume "pvc-1" : rpc error: code = Internal'
+
+- cause: its node lacked {resource} and evicted it
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - 'The node was low on resource: (?<resource>[\w-]+)'
+  fix: free {resource} on the node
+  run: kubectl delete pod {pod}
+  risk: none
+  source: kubernetes/kubernetes issue 91600
+  example: 'The node was low on resource: ephemeral-storage. Threshold quantity: 1Gi, available: 777784Ki.'
+
+- cause: its node has too little {resource} and rejected it
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - 'Node didn''t have enough resource: (?<resource>[\w-]+)'
+  run: kubectl delete pod {pod}
+  remark: lets the scheduler choose again
+  risk: none
+  source: kubernetes/kubernetes issue 70618
+  example: 'Node didn''t have enough resource: ephemeral-storage, requested: 10485760, used: 0, capacity: 0'
+
+- cause: its node has no inotify instances left
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - failed to create fsnotify watcher
+  fix: raise `fs.inotify.max_user_instances` on the node
+  risk: none
+  source: k0sproject/k0s issue 8113
+  example: 'failed to create fsnotify watcher: too many open files'
+
+- cause: a broker was killed because it used too much memory
+  code: MEM
+  origin: pasted
+  patterns:
+    - OOMKilled
+  fix: raise the memory limit
+  run: mqctl doctor {name}
+  risk: each time, messages that were not confirmed are lost
+  source: Kubernetes documentation, Resource Management
+  example: 'Reason: OOMKilled'
+
+- cause: the {probe} probe restarts the broker
+  code: PROBE-KILL
+  origin: pasted
+  name: killed-by-probe
+  patterns:
+    - Container (?<container>\S+) failed (?<probe>liveness|startup) probe
+  fix: give the probe more time than a boot takes
+  run: mqctl doctor {name}
+  risk: none
+  source: Kubernetes documentation, Configure Probes
+  example: Container rabbitmq failed liveness probe, will be restarted

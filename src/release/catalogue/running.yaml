@@ -1,0 +1,603 @@
+# Messages of a broker that runs. `doctor` accepts the origins `broker`, `state` and `client` only
+# at the beginning of a message, so their patterns must begin with words of the broker.
+
+- cause: free disk space is low, and publishers are blocked
+  code: DISK-ALARM
+  origin: pasted
+  patterns:
+    - disk resource limit alarm set
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Memory and Disk Alarms
+  example: disk resource limit alarm set on node 'rabbit@q-0'.
+
+- cause: a broker uses too much memory, and publishers are blocked
+  code: MEM
+  origin: pasted
+  patterns:
+    - memory resource limit alarm set
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Memory and Disk Alarms
+  example: memory resource limit alarm set on node 'rabbit@q-0'.
+
+- cause: clients use the feature `{feature}`, which the brokers deny
+  code: DEPRECATED
+  origin: pasted
+  patterns:
+    - 'Deprecated features: `(?<feature>\w+)`: .*(not permitted anymore|not permitted per the configuration)'
+  run: mqctl doctor {name}
+  risk: none
+  source: seen with RabbitMQ 4.3.6
+  example: 'Deprecated features: `transient_nonexcl_queues`: Feature `transient_nonexcl_queues` is deprecated. By default, this feature is not permitted anymore.'
+
+- cause: quorum queues and streams refuse consumers with a global prefetch
+  code: DEPRECATED
+  origin: pasted
+  name: global-prefetch
+  patterns:
+    - 'operation basic.consume caused a connection exception not_implemented: .* does not support global qos'
+  run: mqctl doctor {name}
+  risk: none
+  source: seen with RabbitMQ 4.3.6
+  example: 'operation basic.consume caused a connection exception not_implemented: "queue ''q'' in vhost ''/'' does not support global qos"'
+
+- cause: the metadata store has no majority
+  code: KHEPRI-LEADER
+  origin: pasted
+  patterns:
+    - metadata store operation timed out
+    - failed to declare .* because the operation timed out
+  run: mqctl doctor {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_channel`
+  example: failed to declare exchange 'x' in vhost '/' because the operation timed out
+
+- cause: a new quorum queue does not reach a majority of its brokers
+  code: QQ-LEADERLESS
+  origin: pasted
+  patterns:
+    - cluster_not_formed
+    - 'ra: failed to form'
+  run: mqctl doctor {name}
+  risk: none
+  source: rabbitmq-server issues 9366, 13828
+  example: 'Cannot declare quorum queue ''q'' in vhost ''/'' on node ''rabbit@q-0'': cluster_not_formed'
+
+- cause: a quorum queue has no leader
+  code: QQ-LEADERLESS
+  origin: pasted
+  patterns:
+    - timed out consuming from quorum queue
+  run: mqctl doctor {name}
+  risk: none; but deleting the queue loses its messages
+  source: rabbitmq-server issues 9366, 13828
+  example: timed out consuming from quorum queue 'q' in vhost '/'
+
+- cause: the stream coordinator has no majority
+  code: QQ-LEADERLESS
+  origin: pasted
+  patterns:
+    - Stream coordinator unavailable for
+  run: mqctl doctor {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_stream_queue`
+  example: Stream coordinator unavailable for queue 's' in vhost '/'
+
+- cause: the only broker of a classic queue is down
+  code: STOPPED-Q
+  origin: pasted
+  patterns:
+    - home node .* is down or inaccessible
+  run: mqctl doctor {name}
+  risk: none; but deleting the queue loses its messages
+  source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
+  example: NOT_FOUND - home node 'rabbit@q-1' of durable queue 'c' in vhost '/' is down or inaccessible
+
+- cause: a classic queue does not run
+  code: STOPPED-Q
+  origin: pasted
+  patterns:
+    - process is stopped by supervisor
+    - has crashed and failed to restart
+  run: mqctl doctor {name}
+  risk: none; but deleting the queue loses its messages
+  source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
+  example: NOT_FOUND - queue 'c' in vhost '/' process is stopped by supervisor
+
+- cause: a virtual host does not run on this broker
+  code: STOPPED-Q
+  origin: pasted
+  patterns:
+    - vhost '[^']*' is down
+  run: mqctl doctor {name}
+  risk: none; but deleting the queue loses its messages
+  source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
+  example: 'access to vhost ''/'' refused for user ''app'': vhost ''/'' is down'
+
+- cause: a TLS certificate has expired, or has the wrong names
+  code: CERTIFICATE
+  origin: pasted
+  patterns:
+    - '[Cc]ertificate[_ ][Ee]xpired'
+    - hostname_check_failed
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Troubleshooting TLS
+  example: 'TLS server: In state certify received CLIENT ALERT: Fatal - Certificate Expired'
+
+- cause: the message store of a virtual host does not start; a file below msg_stores/ may be damaged
+  code: STOPPED-Q
+  origin: state
+  patterns:
+    - Failed to start message store of type
+  run: mqctl recover {name}
+  risk: none
+  source: rabbitmq-server issue 16847
+  example: 'Failed to start message store of type msg_store_persistent for vhost ''/'': {badmatch,#{}}'
+
+- cause: a virtual host cannot load its data
+  code: STOPPED-Q
+  origin: state
+  patterns:
+    - Unable to (recover|initialize) vhost
+  run: mqctl recover {name}
+  risk: none
+  source: rabbitmq-server issue 6659
+  example: Unable to recover vhost <<"/">> data. Reason {badmatch,{error,not_found}}
+
+- cause: a quorum queue cannot read its files below quorum/
+  code: QQ-LEADERLESS
+  origin: state
+  patterns:
+    - pre_init failed to read config file
+    - 'recover: quorum queue .* could not be restarted'
+  run: mqctl recover {name}
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: pre_init failed to read config file for UId '2F_Q1', Err {0,erl_parse,[]}
+
+- cause: a broker has no file descriptors left, and accepts no connections
+  code: BROKER-WARNING
+  origin: broker
+  patterns:
+    - 'Ranch acceptor reducing accept rate: out of file descriptors'
+  fix: find the clients that leak connections, or raise the limit of open files
+  risk: none
+  source: rabbitmq-server issues 1670, 1863
+  example: 'Ranch acceptor reducing accept rate: out of file descriptors'
+
+- cause: a classic queue has crashed
+  code: BROKER-WARNING
+  origin: broker
+  patterns:
+    - Restarting crashed queue
+  fix: check the free disk space and the limit of open files
+  risk: each crash loses the messages that are not persistent
+  source: rabbitmq-server issue 1670
+  example: Restarting crashed queue 'c' in vhost '/'.
+
+- cause: messages are dropped, because dead-letter exchanges form a cycle
+  code: BROKER-WARNING
+  origin: broker
+  patterns:
+    - Message dropped because the following list of queues
+  fix: change the dead-letter exchange of one of these queues
+  risk: none
+  source: rabbitmq-server, `rabbit_dead_letter`
+  example: Message dropped because the following list of queues (ordered by death recency) contains a dead letter cycle without reason 'rejected'.
+
+- cause: a quorum queue keeps its dead letters, because they have no target
+  code: BROKER-WARNING
+  origin: broker
+  patterns:
+    - Cannot forward any dead-letter messages from source
+  fix: declare the dead-letter exchange, and bind a queue to it
+  risk: none
+  source: rabbitmq-server, `rabbit_fifo_dlx_worker`
+  example: Cannot forward any dead-letter messages from source queue 'q' in vhost '/' because its configured dead-letter-exchange exchange 'x' in vhost '/' does not exist.
+
+- cause: a classic queue has deleted a damaged file of its index
+  code: BROKER-WARNING
+  origin: broker
+  patterns:
+    - Deleting invalid v2 segment file
+  fix: publish the missing messages again, and check the storage
+  risk: the messages in this file are lost already
+  source: seen with RabbitMQ 4.2.5
+  example: Deleting invalid v2 segment file /var/lib/rabbitmq/mnesia/rabbit@q-0/msg_stores/vhosts/6/queues/6/0.qi (file has invalid header)
+
+- cause: a broker cannot measure its free disk space, and raises no alarm
+  code: BROKER-WARNING
+  origin: broker
+  patterns:
+    - Free disk space monitor failed to start
+  fix: use an image that contains `df`
+  risk: none
+  source: rabbitmq-server, `rabbit_disk_monitor`
+  example: Free disk space monitor failed to start!
+
+- cause: consumers are cancelled, because they do not acknowledge in time
+  code: CLIENT-REFUSED
+  origin: broker
+  patterns:
+    - Consumer '.*' on channel [0-9]+ and .* has timed out
+  fix: acknowledge sooner, or raise `consumer_timeout` in {conf}
+  risk: none
+  source: rabbitmq-server, `rabbit_channel`
+  example: Consumer 'a' on channel 1 and queue 'q' in vhost '/' has timed out waiting for a consumer acknowledgement
+
+- cause: clients publish messages above the limit of {limit} bytes
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - message size [0-9]+ is larger than (configured )?max size (?<limit>[0-9]+)
+  fix: send smaller messages, or raise `max_message_size` in {conf}
+  risk: large messages need much memory
+  source: seen with RabbitMQ 4.2.5
+  example: message size 20000000 is larger than configured max size 16777216
+
+- cause: clients ask for a frame size that RabbitMQ refuses since 4.1
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '(failed to negotiate connection parameters: )?negotiated frame_max = [0-9]+.* is lower than'
+  fix: in these clients, set `frame_max` to 131072, or update the library
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: 'failed to negotiate connection parameters: negotiated frame_max = 4096 is lower than the minimum allowed value (8192)'
+
+- cause: clients declare an existing queue or exchange with another `{key}`
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - inequivalent arg '(?<key>[\w-]+)' for
+  fix: in these clients, use the value of `{key}` that the object has
+  risk: none; but deleting the queue loses its messages
+  source: seen with RabbitMQ 4.2.5
+  example: 'inequivalent arg ''durable'' for queue ''q'' in vhost ''/'': received ''false'' but current is ''true'''
+
+- cause: clients use `{key}`, which this type of queue does not have
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - invalid arg '(?<key>[\w-]+)' for .* of queue type
+  fix: in these clients, remove `{key}`, or set `x-queue-type` to `classic`
+  risk: a classic queue has only one copy
+  source: seen with RabbitMQ 4.2.5
+  example: invalid arg 'x-max-priority' for queue 'q' in vhost '/' of queue type rabbit_quorum_queue
+
+- cause: clients send an invalid value for `{key}`
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - invalid arg '(?<key>[\w-]+)' for
+  fix: in these clients, correct the type or the value of `{key}`
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: 'invalid arg ''x-message-ttl'' for queue ''q'' in vhost ''/'': "expected integer, got longstr"'
+
+- cause: clients declare a quorum queue or a stream as {key}
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - invalid property '(?<key>[\w-]+)' for
+  fix: in these clients, declare a durable queue, or set `x-queue-type` to `classic`
+  risk: a classic queue has only one copy
+  source: seen with RabbitMQ 4.2.5
+  example: invalid property 'auto-delete' for queue 'q' in vhost '/'
+
+- cause: consumers acknowledge a message twice, or on another channel
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - unknown delivery tag [0-9]
+  fix: acknowledge each message once, on the channel that delivered it
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: unknown delivery tag 7
+
+- cause: clients use an exchange that does not exist
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - no exchange '
+  fix: declare the exchange, or correct its name in these clients
+  risk: none
+  minor: true
+  source: seen with RabbitMQ 4.2.5
+  example: no exchange 'nope' in vhost '/'
+
+- cause: clients use a queue that does not exist
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - no queue '
+  fix: declare the queue, or correct its name in these clients
+  risk: none
+  minor: true
+  source: seen with RabbitMQ 4.2.5
+  example: no queue 'nope' in vhost '/'
+
+- cause: clients declare an exchange whose plugin is not enabled
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '(unknown|invalid) exchange type '''
+  fix: enable the plugin for this type of exchange
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: unknown exchange type 'x-delayed-message'
+
+- cause: clients publish with the `user_id` of another user
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - user_id property set to
+  fix: remove `user_id`, or give the user the tag `impersonator`
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: user_id property set to 'bob' but authenticated user was 'app'
+
+- cause: clients publish with an invalid `expiration`
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - invalid expiration '
+  fix: send a whole number of milliseconds, as a string
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: 'invalid expiration ''1.5'': {leftover_string,".5"}'
+
+- cause: clients ask for a direct reply before they consume it
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - fast reply consumer does not exist
+  fix: consume from `amq.rabbitmq.reply-to` on the same channel first
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: fast reply consumer does not exist
+
+- cause: clients declare a name that begins with `amq.`
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '(queue|exchange) name ''.*'' contains reserved prefix'
+  fix: use another name, or let the broker choose one
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: queue name 'amq.x' contains reserved prefix 'amq.*'
+
+- cause: clients declare or bind the default exchange
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - operation not permitted on the default exchange
+  fix: give the exchange a name in these clients
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: operation not permitted on the default exchange
+
+- cause: consumers of a stream set no prefetch
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - consumer prefetch count is not set for
+  fix: call basic.qos before basic.consume
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: consumer prefetch count is not set for stream queue 'q' in vhost '/'
+
+- cause: clients call {key} on a stream
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '(?<key>basic\.get|queue\.purge) not supported by stream queues'
+  fix: use a consumer and a retention policy instead
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: basic.get not supported by stream queues queue 'q' in vhost '/'
+
+- cause: clients mix transactions and confirms on one channel
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - cannot switch from (tx to confirm|confirm to tx) mode
+  fix: use a channel for each
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: cannot switch from tx to confirm mode
+
+- cause: clients use the exclusive queue of another connection
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - cannot obtain exclusive access to locked
+  fix: let the broker name exclusive queues
+  risk: none
+  minor: true
+  source: seen with RabbitMQ 4.2.5
+  example: cannot obtain exclusive access to locked queue 'q' in vhost '/'.
+
+- cause: consumers are refused, because a queue has an exclusive consumer
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - queue '.*' in vhost '.*' in exclusive use
+  fix: use a single active consumer instead
+  risk: none
+  minor: true
+  source: seen with RabbitMQ 4.2.5
+  example: queue 'q' in vhost '/' in exclusive use
+
+- cause: clients ask for a virtual host that does not exist
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - vhost \S+ not found
+  fix: 'add it to `definitions`, or correct the URL: `/` is written as `%2F`'
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: vhost nope not found
+
+- cause: channels are closed, because consumers do not acknowledge in time
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - delivery acknowledgement on channel [0-9]+ timed out
+  fix: acknowledge sooner, or raise `consumer_timeout` in {conf}
+  risk: none
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: 'delivery acknowledgement on channel 1 timed out. Timeout value used: 1800000 ms.'
+
+- cause: clients reach a limit of connections
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '(access to vhost|connection refused).*connection limit \([0-9]+\) is reached'
+  fix: reuse connections, or raise the limit of the user, the virtual host or the broker
+  risk: none
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: 'access to vhost ''/'' refused for user ''app'': connection limit (10) is reached'
+
+- cause: a user has no permissions in the virtual host that it asks for
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - access to vhost '.*' refused for user '[^']*'("|$)
+  fix: add the permissions to `definitions`
+  risk: none
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: access to vhost 'shop' refused for user 'app'
+
+- cause: a user lacks a permission for a queue or an exchange
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '((configure|read|write) )?access to (queue|exchange|topic) ''.* refused for user'
+  fix: widen the permissions in `definitions`
+  risk: the user can then reach more objects
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: configure access to queue 'q' in vhost '/' refused for user 'app'
+
+- cause: clients reach a limit of channels
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - number of channels opened .*has reached
+  fix: close unused channels, or raise `channel_max` in {conf}
+  risk: none
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: number of channels opened (2047) has reached the negotiated channel_max (2047)
+
+- cause: clients reach a limit of queues
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '(cannot declare queue ''.*'': )?queue limit in .* is reached'
+  fix: delete unused queues, or raise the limit
+  risk: none
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: 'cannot declare queue ''q'': queue limit in vhost ''/'' (10) is reached'
+
+- cause: clients use one consumer tag twice on a channel
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - attempt to reuse consumer tag
+  fix: let the broker choose the tag
+  risk: none
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: attempt to reuse consumer tag 'a'
+
+- cause: clients use a closed channel, or share one between threads
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - expected 'channel.open'
+    - second 'channel.open' seen
+  fix: open a channel for each thread, and a new one after an error
+  risk: none
+  minor: true
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: expected 'channel.open'
+
+- cause: clients log in as a user that may only connect from localhost
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '\w+ login refused: user ''[^'']*'' can only connect via localhost'
+  fix: give these clients a user of their own
+  risk: none
+  minor: true
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: 'PLAIN login refused: user ''guest'' can only connect via localhost'
+
+- cause: clients ask for more channels than the broker allows
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - '(failed to negotiate connection parameters: )?negotiated channel_max = '
+  fix: in these clients, set `channel_max` to 2047 or less
+  risk: none
+  minor: true
+  source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
+  example: 'failed to negotiate connection parameters: negotiated channel_max = 0 (no limit) is higher than the maximum allowed value (2047)'
+
+- cause: connections are closed, because clients send no heartbeats
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - missed heartbeats from client
+  fix: keep long work off the thread of the connection, and check the network
+  risk: none
+  minor: true
+  source: seen with RabbitMQ 4.2.5
+  example: 'missed heartbeats from client, timeout: 60s'
+
+- cause: clients use TLS on the port without TLS
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - TLS client detected on non-TLS
+    - '\{bad_header,<<22,3,'
+  fix: connect these clients to port 5671
+  risk: none
+  minor: true
+  source: seen with RabbitMQ 4.2.5
+  example: TLS client detected on non-TLS AMQP port. Ensure the client is connecting to the correct port.
+
+- cause: clients send HTTP to the AMQP port
+  code: CLIENT-REFUSED
+  origin: client
+  patterns:
+    - HTTP GET request detected on AMQP port
+    - '\{bad_header,<<"GET '
+  fix: connect them to port 15672, or use a TCP probe
+  risk: none
+  minor: true
+  source: seen with RabbitMQ 4.2.5
+  example: HTTP GET request detected on AMQP port. Ensure the client is connecting to the correct port.
+
+- cause: clients log in with a wrong user name or password
+  code: CRED-PVC
+  origin: client
+  name: wrong-password
+  patterns:
+    - '(\w+ login refused|HTTP access denied): user ''(?<user>[^'']+)'' - invalid credentials'
+  run: mqctl credentials verify {name}
+  risk: none; never delete the volumes to change the password
+  minor: true
+  source: seen with RabbitMQ 4.2.5
+  example: 'PLAIN login refused: user ''app'' - invalid credentials'
+
+- cause: the broker refuses a login; its log says why
+  code: CRED-PVC
+  origin: pasted
+  patterns:
+    - ACCESS_REFUSED - Login was refused
+  run: mqctl credentials verify {name}
+  risk: none
+  source: seen with RabbitMQ 4.2.5
+  example: ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN.

@@ -1,0 +1,617 @@
+# Messages of a broker that does not start. Causes come before their consequences.
+
+- cause: the volume of a broker is full
+  code: DISK-ALARM
+  origin: rule
+  name: volume-full
+  patterns:
+    - '\benospc\b'
+    - '[Nn]o space left on device'
+  fix: enlarge the volume
+  run: mqctl doctor {name}
+  risk: none; never delete files on the volume to free space
+  source: seen with RabbitMQ 4.0.5
+  example: 'Error during startup: {error,enospc}'
+
+- cause: the write-ahead log of its metadata, coordination/*/*.wal, is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - '(wal_checksum_validation_failure|unknown_wal_file_format)[^"]*\{child,undefined,coordination'
+  fix: restore the volume from a snapshot, or repair the file by hand
+  run: mqctl explain DAMAGED-DATA
+  computed: replace-broker
+  risk: without this file, the newest queues, users and policies are lost, or all of them
+  source: seen with RabbitMQ 3.10.8 and 4.2.5
+  example: 'Error during startup: {error,{{shutdown,{failed_to_start_child,ra_log_wal,{unknown_wal_file_format,<<0,0,0,0>>,0}}},{child,undefined,coordination}}}'
+
+- cause: the write-ahead log of its quorum queues, quorum/*/*.wal, is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - '(wal_checksum_validation_failure|unknown_wal_file_format)[^"]*\{child,undefined,quorum_queues'
+  fix: restore the volume from a snapshot, or repair the file by hand
+  run: mqctl explain DAMAGED-DATA
+  computed: replace-broker
+  risk: without this file, the newest messages of all quorum queues are lost, or all of them
+  source: seen with RabbitMQ 3.10.8 and 4.2.5
+  example: 'Error during startup: {error,{{shutdown,{failed_to_start_child,ra_log_wal,wal_checksum_validation_failure}},{child,undefined,quorum_queues}}}'
+
+- cause: its file {file} is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - 'segment_writer: failed to open segment file /\S*/(?<file>(quorum|coordination)/\S+) error: \{error,invalid_segment_format'
+  fix: restore the volume from a snapshot, or repair the file by hand
+  run: mqctl explain DAMAGED-DATA
+  computed: replace-broker
+  risk: the messages or the metadata in this file are lost
+  source: seen with RabbitMQ 4.2.5
+  example: 'segment_writer: failed to open segment file /var/lib/rabbitmq/mnesia/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/01.segment error: {error,invalid_segment_format}. Exiting'
+
+- cause: a *.segment file below quorum/ or coordination/ is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - '\{(error,invalid_segment_format|ra_log_segment_crc_check_failure|ra_log_segment_unexpected_eof|corrupt_log)[,}]'
+  fix: restore the volume from a snapshot, or repair the file by hand
+  run: mqctl explain DAMAGED-DATA
+  computed: replace-broker
+  risk: the messages or the metadata in this file are lost
+  source: rabbitmq/ra, `ra_log_segment`, `ra_log`
+  example: 'Error during startup: {error,{segment_writer_segment_write_failure,[{error,invalid_segment_format}]}}'
+
+- cause: its file {file} is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - '\{(not_a_dets_file|format_8_no_longer_supported|premature_eof), ?"(?<file>/[\w@./-]+)"'
+  fix: restore the volume from a snapshot, or repair the file by hand
+  run: mqctl explain DAMAGED-DATA
+  computed: replace-broker
+  risk: recovery.dets contains only hints; without another file, queues or all metadata are lost
+  source: seen with RabbitMQ 3.10.8 and 4.2.5; rabbitmq-server pull request 2194
+  example: 'Error during startup: {error,{badmatch,{error,{format_8_no_longer_supported,"/var/lib/rabbitmq/mnesia/rabbit@q-0/quorum/rabbit@q-0/meta.dets"}}}}'
+
+- cause: its file cluster_nodes.config or nodes_running_at_shutdown is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - '\{(error,)?corrupt_(cluster_status|or_missing_cluster)_files,'
+  fix: restore the volume from a snapshot, or repair the file by hand
+  run: mqctl explain DAMAGED-DATA
+  computed: replace-broker
+  risk: both files only list the members of the cluster
+  source: seen with RabbitMQ 3.10.8
+  example: throw:{error,corrupt_cluster_status_files,[]}
+
+- cause: its list of feature flags, the file *-feature_flags, is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0, line
+  fix: restore the volume from a snapshot, or repair the file by hand
+  run: mqctl explain DAMAGED-DATA
+  computed: replace-broker
+  risk: none if the file is copied from a broker of the same cluster
+  source: seen with RabbitMQ 3.10.8 and 4.2.5
+  example: error:{case_clause,{ok,[]}} rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0, line 1217
+
+- cause: the index of a classic queue below msg_stores/vhosts/*/queues/ is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - '\{rabbit_queue_index,(scan_queue_segments|journal_minus_segment1|segment_plus_journal1),'
+  fix: restore the volume from a snapshot, or repair the file by hand
+  run: mqctl explain DAMAGED-DATA
+  computed: replace-broker
+  risk: without its folder, the messages of this queue are lost
+  source: rabbitmq-server issue 16847, pull request 3253
+  example: '{{badmatch,#{}},[{rabbit_queue_index,scan_queue_segments,3,[]}]}'
+
+- cause: two brokers have different Erlang cookies
+  code: COOKIE
+  origin: rule
+  name: cookie-rejected
+  patterns:
+    - Connection attempt from (disallowed )?node '?(?<node>[^' ]+)'?( rejected\. Invalid challenge reply| \*\*)
+  run: mqctl credentials verify {name}
+  risk: none
+  transient: true
+  source: RabbitMQ documentation, Clustering Guide
+  example: '** Connection attempt from node ''rabbit@q-2'' rejected. Invalid challenge reply. **'
+
+- cause: a command or a peer has another Erlang cookie than the broker
+  code: COOKIE
+  origin: rule
+  patterns:
+    - Invalid challenge reply
+    - TCP connection succeeded but Erlang distribution failed
+  run: mqctl credentials verify {name}
+  risk: none
+  transient: true
+  source: RabbitMQ documentation, Clustering Guide
+  example: '* TCP connection succeeded but Erlang distribution failed'
+
+- cause: a broker cannot use its cookie file
+  code: COOKIE
+  origin: rule
+  name: cookie-unusable
+  patterns:
+    - Cookie file \S+ must be accessible by owner only
+    - 'Error when reading \S+\.erlang\.cookie: \w+'
+    - 'Failed to create cookie file ''[^'']+'': \w+'
+    - Too short cookie string
+    - contents do not match RABBITMQ_ERLANG_COOKIE
+  run: kubectl delete pod {pod}
+  risk: none
+  source: docker-library/rabbitmq issues 318, 571
+  example: Cookie file /var/lib/rabbitmq/.erlang.cookie must be accessible by owner only
+
+- cause: a broker cannot resolve a host name
+  code: DNS
+  origin: rule
+  name: unresolved-host
+  patterns:
+    - 'epmd error for host (?<host>[^:]+): (nxdomain|timeout|address)'
+    - no_epmd_port
+  run: mqctl doctor {name}
+  risk: none
+  transient: true
+  source: RabbitMQ documentation, Clustering Guide
+  example: 'ERROR: epmd error for host q-0.q-headless: nxdomain (non-existing domain)'
+
+- cause: the lock file of an interrupted schema upgrade blocks each start
+  code: UPGRADE-LOCK
+  origin: rule
+  name: upgrade-lock
+  patterns:
+    - schema_upgrade_lock
+    - previous_upgrade_failed
+  run: mqctl recover {name}
+  risk: none
+  source: RabbitMQ 3.x, `rabbit_upgrade`
+  example: throw:{error,previous_upgrade_failed}
+
+- cause: this version denies a feature that the cluster uses
+  code: DEPRECATED
+  origin: rule
+  name: denied-at-start
+  patterns:
+    - '`(?<feature>\w+)`: can''t deny deprecated feature'
+    - failed_to_deny_deprecated_features,\[(?<features>[^\]]*)\]
+  run: mqctl doctor {name}
+  risk: none
+  source: RabbitMQ documentation, Deprecated Features
+  example: 'Error during startup: {error,{failed_to_deny_deprecated_features,[transient_nonexcl_queues]}}'
+
+- cause: this version needs the feature flag `{flag}`
+  code: VERSION-STEP
+  origin: rule
+  name: flag-required
+  patterns:
+    - '`(?<flag>[\w.]+)`: required feature flag not enabled'
+  fix: return to the previous version
+  run: mqctl upgrade {name} --enable-feature-flags
+  risk: none; keep the volumes
+  source: RabbitMQ documentation, Feature Flags
+  example: 'Feature flags: `stream_filtering`: required feature flag not enabled! It must be enabled before upgrading RabbitMQ.'
+
+- cause: the other brokers do not support the feature flag `{flag}`
+  code: VERSION-STEP
+  origin: rule
+  name: flag-unsupported
+  patterns:
+    - 'Feature flags: `(?<flag>[\w.]+)`: unsupported; aborting'
+  fix: return to the previous version
+  run: mqctl doctor {name}
+  risk: none; keep the volumes
+  source: RabbitMQ documentation, Feature Flags
+  example: 'Feature flags: `amqp_filter_set_bug`: unsupported; aborting'
+
+- cause: a broker was reset or replaced, but another one still counts it as a member
+  code: INCONSISTENT
+  origin: rule
+  name: inconsistent
+  patterns:
+    - '[Nn]ode ''?(?<thinks>[^'' ]+)''? thinks it''s clustered with node ''?(?<with>[^'' ,]+)''?, but ''?[^'' ]+''? disagrees'
+  run: mqctl doctor {name}
+  risk: queues whose only copy was on the replaced broker are lost
+  transient: true
+  source: RabbitMQ documentation, Clustering Guide
+  example: Node 'rabbit@q-0' thinks it's clustered with node 'rabbit@q-2', but 'rabbit@q-2' disagrees
+
+- cause: its version has no setting `{key}`
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '(?:unknown variable: |tried to set )(?<key>[\w.$-]*\w)'
+  fix: remove `{key}` from {conf}, or enable the plugin that has it
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  example: 'Conf file attempted to set unknown variable: queue_lazy_mode'
+
+- cause: the setting `{key}` has an invalid value
+  code: NOT-READY
+  origin: start
+  patterns:
+    - 'Error transforming datatype for: (?<key>[\w.$-]*\w)'
+  fix: correct `{key}` in {conf}
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  example: 'Error transforming datatype for: log.console.use_colors'
+
+- cause: the file of the setting `{key}` is not in the container
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '(?<key>\w[\w.$-]*) invalid, file does not exist'
+  fix: mount the file, or remove `{key}` from {conf}
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  example: ssl_options.certfile invalid, file does not exist or cannot be read by the node
+
+- cause: the file {file} of the setting `{key}` is not in the container
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '\{options,\{(?<key>\w*file),\{?"(?<file>[^"]+)".*enoent'
+  fix: mount the file, or correct `{key}` in {conf}
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  example: '{options,{certfile,"/tls/tls.crt",{error,enoent}}}'
+
+- cause: '{file} has a syntax error after line {line}'
+  code: NOT-READY
+  origin: start
+  patterns:
+    - Syntax error in (?<file>\S+) after line (?<line>[0-9]+)
+  fix: correct that line in {conf}
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  example: Syntax error in /etc/rabbitmq/rabbitmq.conf after line 3 column 1, parsing incomplete
+
+- cause: RabbitMQ cannot read its configuration
+  code: NOT-READY
+  origin: start
+  patterns:
+    - failed_to_(parse|read)_(advanced_)?configuration_file
+  fix: correct {conf}
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  example: 'Error during startup: {error,failed_to_parse_configuration_file}'
+
+- cause: the definitions file is not JSON
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '\bnot_json\b'
+  fix: correct the file that `load_definitions` names
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
+  example: 'Error during startup: {error,not_json}'
+
+- cause: the definitions file refers to the {kind} `{key}`, which it does not define
+  code: NOT-READY
+  origin: start
+  patterns:
+    - no_such_(?<kind>user|vhost),<<\\?"(?<key>[^"\\]+)
+  fix: add the {kind} `{key}` to the file that `load_definitions` names
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
+  example: 'Error during startup: {error,{no_such_vhost,<<"shop">>}}'
+
+- cause: a policy in the definitions file has an invalid {key}
+  code: NOT-READY
+  origin: start
+  patterns:
+    - is not a valid (?<key>maximum length|message TTL|queue expiry|delivery limit)
+  fix: write it as a whole number in the file that `load_definitions` names
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
+  example: '1.073741824e+09 is not a valid maximum length in bytes'
+
+- cause: RabbitMQ refuses the definitions file
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '[{,]precondition_failed'
+    - '(importing|parsing) definitions'
+  fix: correct the file that `load_definitions` names
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_definitions`, `rabbit_policies`
+  example: exit:{amqp_error,precondition_failed,"invalid arg",none}
+
+- cause: its image has no plugin `{key}`
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '(?:plugins_not_found|missing_dependencies),\s*\[:?(?<key>\w+)'
+  fix: remove `{key}` from the plugins, or use an image that contains it
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_plugins`
+  example: 'Error during startup: {error,{missing_dependencies,[rabbitmq_top],[]}}'
+
+- cause: the plugin `{key}` was built for another version of Erlang
+  code: NOT-READY
+  origin: start
+  patterns:
+    - 'Failed to enable plugin "(?<key>\w+)": it may have been built with'
+  fix: use the release of `{key}` for this version of RabbitMQ
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_plugins`
+  example: 'Failed to enable plugin "rabbitmq_top": it may have been built with an incompatible (more recent?) version of Erlang'
+
+- cause: its image refuses the environment variable `{key}`
+  code: NOT-READY
+  origin: start
+  patterns:
+    - 'error: (?<key>RABBITMQ_\w+) is set but deprecated'
+  fix: remove `{key}` from the environment, and use {conf} instead
+  run: mqctl upgrade {name}
+  risk: none
+  source: docker-library/rabbitmq, `docker-entrypoint.sh`
+  example: 'error: RABBITMQ_VM_MEMORY_HIGH_WATERMARK is set but deprecated'
+
+- cause: its image is for another processor architecture
+  code: NOT-READY
+  origin: start
+  patterns:
+    - exec format error
+  fix: use an image for the architecture of the nodes
+  run: mqctl upgrade {name}
+  risk: none
+  source: docker-library/rabbitmq, `docker-entrypoint.sh`
+  example: 'exec /usr/local/bin/docker-entrypoint.sh: exec format error'
+
+- cause: it cannot decrypt a value of its configuration
+  code: NOT-READY
+  origin: start
+  patterns:
+    - Error while decrypting key|Missing passphrase or missing passphrase read method
+  fix: correct the passphrase of `config_entry_decoder`
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_prelaunch_errors`
+  example: Error while decrypting key 'default_pass'. Please check encrypted value, passphrase, and encryption configuration
+
+- cause: another process uses one of its ports
+  code: NOT-READY
+  origin: start
+  patterns:
+    - eaddrinuse
+    - '\bport [0-9]+ (is )?in use'
+    - already running on
+    - could not bind to distribution port
+  fix: change the port in {conf}, or remove the container that uses it
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit_prelaunch_errors`
+  example: 'ERROR: could not bind to distribution port 25672 on host q-0.'
+
+- cause: its Erlang cookie {file} is a directory
+  code: NOT-READY
+  origin: start
+  patterns:
+    - Cookie file (?<file>\S+) is of type directory
+  fix: mount the key of the Secret there as a file, with `subPath`
+  run: mqctl upgrade {name}
+  risk: none
+  source: Erlang/OTP, `auth`
+  example: Cookie file /var/lib/rabbitmq/.erlang.cookie is of type directory
+
+- cause: another version of RabbitMQ wrote its metadata
+  code: NOT-READY
+  origin: start
+  patterns:
+    - table_attributes_mismatch
+  fix: set `image.tag` to the version that ran before
+  run: mqctl upgrade {name}
+  risk: none
+  source: RabbitMQ documentation, Upgrading RabbitMQ
+  example: '{error,{schema_integrity_check_failed,[{table_attributes_mismatch,rabbit_user,[],[]}]}}'
+
+- cause: its metadata was migrated to Khepri, and the other brokers use Mnesia
+  code: NOT-READY
+  origin: start
+  patterns:
+    - all_mnesia_nodes_must_run
+  run: mqctl recover {name}
+  risk: none
+  transient: true
+  source: seen with RabbitMQ 4.3.6
+  example: 'Error during startup: {error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}'
+
+- cause: another broker started or stopped while it joined
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '\{node_not_running,'
+    - '\{incompatible_feature_flags,\s*\{badrpc'
+  run: kubectl delete pod {pod}
+  remark: starts it again without the back-off
+  risk: none
+  transient: true
+  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  example: error:{case_clause,{error,{node_not_running,'rabbit@q-1'}}}
+
+- cause: its metadata belongs to another cluster
+  code: NOT-READY
+  origin: start
+  patterns:
+    - Bad cookie in table definition
+  run: mqctl recover {name} --evidence-only
+  risk: none
+  source: StackStorm/stackstorm-k8s issue 378
+  example: 'Failed to merge schema: Bad cookie in table definition rabbit_user'
+
+- cause: its service account may not list endpoints
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?403'
+  fix: give it a Role for endpoints
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: allow-discovery
+  risk: none
+  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  example: 'Failed to fetch a list of nodes from Kubernetes API: 403'
+
+- cause: peer discovery asks for a Service that does not exist
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?404'
+  fix: correct `cluster_formation.k8s.service_name` in {conf}
+  run: mqctl upgrade {name}
+  risk: none
+  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  example: 'Failed to fetch a list of nodes from Kubernetes API: 404'
+
+- cause: peer discovery cannot reach the Kubernetes API
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '(Failed to fetch a list of nodes from Kubernetes API|Failed to get nodes from k8s)\s*[:-]\s*"?'
+  fix: 'let the pods reach the API server: check NetworkPolicies and the service mesh'
+  risk: none
+  transient: true
+  source: RabbitMQ documentation, Cluster Formation and Peer Discovery
+  example: 'Failed to fetch a list of nodes from Kubernetes API: 503'
+
+- cause: its root file system is read-only
+  code: NOT-READY
+  origin: start
+  patterns:
+    - Read-only file system
+    - '\berofs\b'
+  fix: switch `readOnlyRootFilesystem` off
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: writable-root
+  risk: none
+  source: rabbitmq-server issues 1779, 8092
+  example: 'touch: cannot touch ''/etc/rabbitmq/rabbitmq.conf'': Read-only file system'
+
+- cause: the Erlang VM does not get enough memory
+  code: MEM
+  origin: start
+  patterns:
+    - Cannot (re)?allocate [0-9]+ bytes
+  fix: raise the memory limit
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: more-memory
+  risk: none
+  source: Erlang/OTP, `erl_alloc`
+  example: 'eheap_alloc: Cannot allocate 1048576 bytes of memory (of type "heap").'
+
+- cause: its container may not raise the limit of open files
+  code: NOT-READY
+  origin: start
+  patterns:
+    - 'ulimit: open files: cannot modify limit'
+  setting: 'values: {ulimitNofiles: ""}'
+  risk: none
+  source: bitnami/charts issues 19294, 27048
+  example: 'ulimit: open files: cannot modify limit: Operation not permitted'
+
+- cause: it may not write to its volume
+  code: NOT-READY
+  origin: start
+  patterns:
+    - cannot_create_\w+_dir|could_not_write_file|Failed to write PID file
+    - '[Pp]ermission denied|\beacces\b|Operation not permitted'
+  fix: set `fsGroup` to the group of the broker
+  run: mqctl doctor {name}
+  remark: prints the exact fix
+  computed: writable-volume
+  risk: none
+  source: rabbitmq-server issues 1779, 8092
+  example: 'mkdir: cannot create directory ''/var/lib/rabbitmq/mnesia'': Permission denied'
+
+- cause: the feature flags of a broker do not fit its version or its cluster
+  code: VERSION-STEP
+  origin: rule
+  patterns:
+    - disabled_required_feature_flag|incompatible_feature_flags
+  run: mqctl doctor {name}
+  risk: none; keep the volumes
+  transient: true
+  source: RabbitMQ documentation, Feature Flags
+  example: 'Error during startup: {error,incompatible_feature_flags}'
+
+- cause: the network separated the brokers
+  code: SPLIT
+  origin: rule
+  patterns:
+    - '(running|starting)_partitioned_network|Partial partition detected'
+  run: mqctl doctor {name}
+  risk: the side that restarts loses its changes
+  transient: true
+  source: rabbitmq-server issues 2230, 8110
+  example: mnesia_event got {inconsistent_database, running_partitioned_network, 'rabbit@q-1'}
+
+- cause: a broker has waited in vain for the brokers that stopped after it
+  code: BOOT-MNESIA
+  origin: rule
+  name: no-tables
+  patterns:
+    - '(timeout|failed)_waiting_for_(for_)?tables'
+  run: mqctl recover {name}
+  risk: none; but deleting a volume or forcing a boot loses queues, users and messages
+  transient: true
+  source: RabbitMQ documentation, Clustering Guide
+  example: 'Error while waiting for Mnesia tables: {timeout_waiting_for_tables,[rabbit_user]}'
+
+- cause: a broker waits for the brokers that stopped after it
+  code: BOOT-MNESIA
+  origin: rule
+  patterns:
+    - Waiting for Mnesia tables for [0-9]+ ms, [0-8] retries left
+    - Timeout contacting cluster nodes
+  run: mqctl recover {name}
+  risk: none; but deleting a volume or forcing a boot loses queues, users and messages
+  transient: true
+  source: RabbitMQ documentation, Clustering Guide
+  example: Waiting for Mnesia tables for 30000 ms, 7 retries left
+
+- cause: too few brokers run to elect a leader of the metadata store
+  code: KHEPRI-LEADER
+  origin: rule
+  name: no-leader
+  patterns:
+    - timeout_waiting_for_leader
+    - timeout_waiting_for_khepri_projections
+    - Khepri cluster could be in minority
+  run: mqctl recover {name}
+  risk: none; but deleting a volume or forcing a boot loses queues, users and messages
+  transient: true
+  source: RabbitMQ documentation, Metadata Store
+  example: exit:timeout_waiting_for_leader
+
+- cause: each start forces the boot
+  code: FORCEBOOT-ON
+  origin: pasted
+  name: forced-boot
+  patterns:
+    - Forcing node to start\.\.\.
+    - Forcing boot of cluster instance
+  fix: remove the force boot from the values
+  run: mqctl upgrade {name}
+  risk: none; while it is on, a full shutdown can lose queues and users
+  source: bitnami/charts issue 16081
+  example: Forcing node to start...

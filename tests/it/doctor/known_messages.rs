@@ -1,0 +1,121 @@
+//! The catalogue, applied to logs of RabbitMQ 3.10.8 and 4.2.5 with damaged files and refused
+//! clients.
+
+use mqctl::error::code::ErrorCode;
+use mqctl::system::timestamp::Timestamp;
+use serde_json::{Value, json};
+
+use super::causes::crashed;
+use super::findings::at;
+use super::scenarios::{Scenario, recorded};
+use crate::harness::objects;
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+use crate::recover::evidence::logged;
+
+fn log(name: &str) -> String {
+    let file = format!("{}/scenarios/logs/{name}.log", env!("CARGO_MANIFEST_DIR"));
+    std::fs::read_to_string(file).unwrap()
+}
+
+#[test]
+fn names_the_damaged_file() {
+    for (name, file) in [
+        ("quorum-wal", "quorum/*/*.wal"),
+        ("coordination-wal", "coordination/*/*.wal"),
+        ("segment", "/0000000000000001.segment"),
+        ("meta-dets", "/meta.dets"),
+        ("schema", "/schema.DAT"),
+        ("cluster-nodes", "cluster_nodes.config"),
+        ("feature-flags", "*-feature_flags"),
+    ] {
+        let page = crashed(&log(name)).page();
+        let title = page.lines().find(|line| line.contains("× DAMAGED-DATA  rmq-2"));
+        assert!(title.is_some_and(|title| title.contains(file)), "{name}: {page}");
+    }
+}
+
+/// A healthy release, one of whose brokers has logged these lines as one error a minute ago.
+fn with_error(lines: &str) -> Scenario {
+    let mut scenario = recorded("healthy-khepri");
+    let time = at(&scenario, -60).replace('T', " ").replace('Z', ".1+00:00");
+    for line in lines.lines() {
+        scenario.logs[0] += &format!("\n{time} [error] <0.9.0> {line}");
+    }
+    scenario
+}
+
+#[test]
+fn reports_refused_clients_for_ten_minutes() {
+    let mut scenario = recorded("healthy-khepri");
+    scenario.logs[0] = log("refused-clients");
+    scenario.now = Timestamp::read("2026-12-28T00:30:00Z").unwrap();
+
+    let page = scenario.page();
+    for words in [
+        "‼ CLIENT-REFUSED  clients publish messages above the limit of 16777216 bytes",
+        "1 time in the last 10 minutes, last by the user `guest`",
+        "clients use `x-max-priority`",
+        "a frame size that RabbitMQ refuses",
+        "i CRED-PVC",
+    ] {
+        assert!(page.contains(words), "{words}: {page}");
+    }
+
+    scenario.now.0 += 600;
+    assert!(!scenario.page().contains("CLIENT-REFUSED"), "{}", scenario.page());
+}
+
+#[test]
+fn names_of_clients_forge_no_refusal() {
+    let reason = "message size 9 is larger than max size 8";
+    let heading = "Error on AMQP connection <0.9.0> (10.0.0.9:4000 -> 10.0.0.1:5672";
+    let real = with_error(&format!("{heading}, state: running):\n{reason}"));
+    assert_eq!(real.codes(), [ErrorCode::ClientRefused]);
+
+    for forged in [
+        format!("{heading}, state: starting):\nPLAIN login refused: user '{reason}' - invalid"),
+        format!("{heading} - name):\n{reason}, state: starting):\nPLAIN login refused"),
+        format!("{heading} - name\nRestarting crashed queue, state: starting):\nrefused"),
+    ] {
+        assert_eq!(with_error(&forged).codes(), [], "{forged}");
+    }
+}
+
+#[test]
+fn a_virtual_host_that_runs_again_is_no_finding() {
+    assert_eq!(with_error("Unable to recover vhost <<\"/\">> data. Reason badarg").codes(), []);
+    let crash = with_error("Restarting crashed queue 'c' in vhost '/'.");
+    assert_eq!(crash.codes(), [ErrorCode::BrokerWarning]);
+}
+
+/// Installs a release whose last broker logs this at two starts.
+fn install_with_two_starts(log: &str) -> Transcript {
+    let pod = |started: &str| -> Value {
+        let state = json!({"terminated": {"exitCode": 1, "startedAt": started}});
+        let status = json!({"containerStatuses": [{"name": "rabbitmq", "state": state}]});
+        objects::pod("prodmq-2", &status)
+    };
+
+    let world = World::with_secrets();
+    world.chart("statefulset.prodmq", &objects::stateful_set(2, "DIGEST"));
+    world.chart("pod.prodmq-2", &pod("2026-01-01T00:00:30Z"));
+    world.write("cluster/log.prodmq-2", &logged("prodmq-2", log));
+    let first = json!({"kind": "List", "items": [pod("2026-01-01T00:00:00Z")]});
+    world.respond_once("kubectl * get statefulsets,pods --*", &first.to_string());
+    world.run(&["install", "prodmq", "--yes", "--timeout", "6s"]).assert_exit(75)
+}
+
+#[test]
+fn the_second_equal_failure_ends_a_wait() {
+    let run = install_with_two_starts(&log("quorum-wal"));
+    let error = "`prodmq-2` has failed to start twice in the same way: the write-ahead log";
+    assert!(run.stderr.contains(error) && run.stderr.contains("explain DAMAGED-DATA"), "{run}");
+}
+
+#[test]
+fn a_failure_that_a_peer_can_end_does_not_end_a_wait() {
+    let run = install_with_two_starts("BOOT FAILED\n===========\nexit:timeout_waiting_for_leader");
+    assert!(run.stderr.contains("not finished after"), "{run}");
+    assert!(run.stderr.contains("| exit:timeout_waiting_for_leader"), "{run}");
+}
