@@ -159,8 +159,12 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
 
     // The broker to replace may run, or not answer. The plan checks all others.
     if args.strategy == Some(StrategyChoice::Replace) {
-        let selected =
-            selection::select_requested(&outage, Strategy::Replace, requested_pod, ForceBootMethod::Live)?;
+        let selected = selection::select_requested(
+            &outage,
+            Strategy::Replace,
+            requested_pod,
+            ForceBootMethod::Live,
+        )?;
         return run_recovery(context, &mut outage, &selected, "recover");
     }
 

@@ -19,12 +19,12 @@ use crate::commands::doctor::unknown::unknown;
 use crate::context::Context;
 use crate::engine::{Plan, lease};
 use crate::error::{ErrorKind, Failure};
-use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::profile::{Profile, Release};
+use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::rabbitmq::versions::Series;
 use crate::release::chart_match;
 use crate::release::credentials;
@@ -107,7 +107,17 @@ impl Outage {
 
         let missing_secrets = fetch_missing_secrets(context, &release, &state)?;
         let rotation = state.secret.as_ref().and_then(UnfinishedRotation::of);
-        Ok(Self { release, state, readings, helper_pods, missing_secrets, rotation, health, queues: ClusterQueues::default(), saved })
+        Ok(Self {
+            release,
+            state,
+            readings,
+            helper_pods,
+            missing_secrets,
+            rotation,
+            health,
+            queues: ClusterQueues::default(),
+            saved,
+        })
     }
 
     /// Reads the volumes that only helper pods can read. The user has to confirm their creation. If
@@ -132,15 +142,22 @@ impl Outage {
     ///
     /// # Errors
     /// That broker does not answer.
-    pub(crate) fn read_queues(&mut self, context: &Context, requested_pod: Option<&str>) -> Result<()> {
-        let interrupted = self.recovery_in_progress().filter(|note| note.strategy == Strategy::Replace);
+    pub(crate) fn read_queues(
+        &mut self,
+        context: &Context,
+        requested_pod: Option<&str>,
+    ) -> Result<()> {
+        let interrupted =
+            self.recovery_in_progress().filter(|note| note.strategy == Strategy::Replace);
         let possible = self.evaluate(Strategy::Replace, requested_pod).details.ok();
         let details = interrupted.map(|note| note.details).or(possible).unwrap_or_default();
         let Some(peer) = details.first.first() else {
             return Ok(());
         };
 
-        let reply = context.tools.run(&queues::list(&self.release.target, peer), &SecretStore::default())?;
+        let reply = context
+            .tools
+            .run(&queues::list(&self.release.target, peer), &SecretStore::default())?;
         self.queues = queues::read(&reply).map_err(|reason| {
             let message = format!("`{peer}` did not report its queues: {reason}");
             Failure::before_changes(ErrorKind::Unreachable, message)

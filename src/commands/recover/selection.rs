@@ -5,9 +5,7 @@ use anyhow::Result;
 use super::outage::Outage;
 use super::planner::start_first::ForceBootMethod;
 use super::strategy::table::{self, explanation, last_resort, rebuild_hint};
-use super::strategy::{
-    Strategy, StrategyDetails, StrategyOption, evaluate_all, recommended,
-};
+use super::strategy::{Strategy, StrategyDetails, StrategyOption, evaluate_all, recommended};
 use super::{RecoverArgs, StrategyChoice};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};

@@ -142,8 +142,8 @@ impl Health<'_> {
         Some((format!("no ready pod has the labels of its selector: {labels}"), fix))
     }
 
-    fn patch_service(&self, path: &str, value: &Value) -> Command {
-        let patch = json!([{"op": "replace", "path": path, "value": value}]).to_string();
+    fn patch_service(&self, field: &str, value: &Value) -> Command {
+        let patch = json!([{"op": "replace", "path": field, "value": value}]).to_string();
         let name = self.names.client_service();
         self.target.kubectl(&["patch", "service", name, "--type", "json", "--patch", &patch])
     }

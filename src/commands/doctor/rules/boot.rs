@@ -13,8 +13,8 @@ use crate::commands::recover::strategy::{evaluate_all, recommended};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
 use crate::rabbitmq::{self, BootPhase, pod_of};
-use crate::release::lint::needs_booted_broker;
 use crate::release::catalogue::Name;
+use crate::release::lint::needs_booted_broker;
 use crate::text::mqctl;
 
 /// Seconds after which the first message of a wait is a finding. A healthy start also logs this

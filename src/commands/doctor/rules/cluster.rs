@@ -39,28 +39,26 @@ pub(super) fn metadata_lost(snapshot: &Snapshot) -> Option<Finding> {
 
 /// Symptom: some clients find no queues, or the list of cluster members changes from request to
 /// request.
-/// Cause: there are several clusters behind one Service. Either a pod that lost its volume started
-/// as an empty broker (EMPTY-BROKER), or brokers formed clusters of their own (SPLIT).
+/// Cause: brokers formed clusters of their own behind one Service.
 /// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
-pub(super) fn split(snapshot: &Snapshot) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    let mut booted = Vec::new();
-    for broker in snapshot.running() {
-        if is_empty_broker(snapshot, broker) {
-            findings.push(empty_broker(snapshot, broker));
-        } else if has_booted(broker) {
-            booted.push(broker);
-        }
-    }
-
+pub(super) fn split(snapshot: &Snapshot) -> Option<Finding> {
+    let booted: Vec<&BrokerSnapshot> = snapshot
+        .running()
+        .filter(|broker| has_booted(broker) && !is_empty_broker(snapshot, broker))
+        .collect();
     let clusters: BTreeSet<Vec<String>> =
         booted.iter().filter_map(|broker| broker.members()).collect();
-    if clusters.len() > 1 {
-        let title = format!("one Service leads to {} separate clusters", clusters.len());
-        let members = clusters.iter().map(|members| format!("cluster: {}", members.join(", ")));
-        findings.push(split_finding(snapshot, title, names(&booted)).evidence_lines(members));
+    if clusters.len() < 2 {
+        return None;
     }
-    findings
+
+    let title = format!("one Service leads to {} separate clusters", clusters.len());
+    let finding = Finding::error(ErrorCode::Split, title)
+        .subjects(names(&booted))
+        .evidence_lines(clusters.iter().map(|members| format!("cluster: {}", members.join(", "))))
+        .fix(mqctl!["recover", snapshot.profile.name, "--evidence-only"])
+        .risk("resetting a broker loses its messages; first check which brokers have queues");
+    Some(finding)
 }
 
 /// Returns whether the broker is a cluster of its own without any queue, while another broker knows
@@ -108,24 +106,25 @@ fn is_joining(broker: &BrokerSnapshot) -> bool {
     )
 }
 
-fn split_finding(snapshot: &Snapshot, title: String, pods: Vec<&str>) -> Finding {
-    Finding::error(ErrorCode::Split, title)
-        .subjects(pods)
-        .fix(mqctl!["recover", snapshot.profile.name, "--evidence-only"])
-        .risk("resetting a broker loses its messages; first check which brokers have queues")
-}
+/// Symptom: some clients find no queues.
+/// Cause: a pod that lost its volume has booted as a cluster of its own.
+/// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
+pub(super) fn empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    if !broker.runs() || !is_empty_broker(snapshot, broker) {
+        return None;
+    }
 
-fn empty_broker(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Finding {
     let pod = broker.name();
     let created = broker.claim.as_ref().map(|claim| {
         format!("its volume claim was created at {}", claim.metadata.creation_timestamp)
     });
 
     let title = format!("{pod} serves clients as an empty broker outside the cluster");
-    Finding::error(ErrorCode::EmptyBroker, title)
+    let finding = Finding::error(ErrorCode::EmptyBroker, title)
         .subjects([pod])
         .evidence_lines(created)
         .evidence("it knows no other members and has no queues")
         .fix(mqctl!["recover", snapshot.profile.name])
-        .risk("messages that clients publish to it are lost when it joins the cluster again")
+        .risk("messages that clients publish to it are lost when it joins the cluster again");
+    Some(finding)
 }

@@ -1,8 +1,6 @@
 //! Rules for name resolution. A broker that finds no address for its peers waits as if they were
 //! down.
 
-
-
 use crate::chart::settings::{Place, Setting};
 use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::Finding;
@@ -135,8 +133,8 @@ fn unresolved_peer<'a>(
 pub(super) fn wrong_domain(snapshot: &Snapshot) -> Option<Finding> {
     let actual = cluster_domain(snapshot)?;
     let (event, assumed) = snapshot.brokers.iter().find_map(|broker| {
-        let event = failure::event_of_stopped_broker(broker, &NO_NAME)?;
-        let host = NO_NAME.captures(&event)?.name("host")?.as_str();
+        let event = failure::event_of_stopped_broker(broker, Name::UnresolvedHost.pattern())?;
+        let host = Name::UnresolvedHost.pattern().captures(&event)?.name("host")?.as_str();
         let assumed = host.split_once(".svc.")?.1.to_owned();
         (assumed != actual).then_some((event, assumed))
     })?;
