@@ -32,14 +32,18 @@ impl Context {
         self.set_target_flags(self.globals.namespace.as_deref());
         let path = self.profile_path(name)?;
         self.report_shadowed(name, &path);
+        self.load_file(&path, policy)
+    }
 
+    /// Loads the profile in this file, whatever `--profile` says.
+    pub(crate) fn load_file(&self, path: &Path, policy: LookupPolicy) -> Result<Release> {
         let interactivity =
             if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };
         let lookup = ChartLookup { tools: &self.tools, interactivity, policy };
         // Reading the profile may start Helm, which must not inherit the secrets.
-        self.tools.remove_from_env(secret_variables::in_file(&path));
-        let mut profile = profile::load_with(&path, &|wanted| lookup.metadata(wanted))
-            .map_err(invalid_profile)?;
+        self.tools.remove_from_env(secret_variables::in_file(path));
+        let mut profile =
+            profile::load_with(path, &|wanted| lookup.metadata(wanted)).map_err(invalid_profile)?;
         self.tools.remove_from_env(secret_variables::in_credentials(&profile.credentials));
 
         let mut target = self.target(&profile)?;

@@ -179,6 +179,21 @@ pub fn set_data_aside(base: &str, pod: &str) -> String {
     format!("base={} pod={pod}\n{}", shell_words::quote(base), include_str!("set_data_aside.sh"))
 }
 
+/// Returns a script that repairs the damaged files of one `kind` in a broker's folder. The volume
+/// may be the only place where a helper pod can write the program.
+pub fn repair_file(base: &str, broker: &str, kind: &str) -> String {
+    let base = shell_words::quote(base);
+    let program = include_str!("repair_file.erl");
+    format!(
+        "set -eu\n\
+         cat >{base}/mqctl-repair <<'ERLANG'\n\
+         #!/usr/bin/env escript\n\
+         {program}ERLANG\n\
+         ERL_FLAGS='+S 1:1 +Q 1024' escript {base}/mqctl-repair {kind} {base}/{broker}\n\
+         rm {base}/mqctl-repair\n"
+    )
+}
+
 /// Returns a script that does the same as `rabbitmqctl force_boot` on a stopped broker. It starts
 /// no Erlang VM, which would look for other brokers.
 pub fn force_load_script(base: &str, broker: &str) -> String {

@@ -5,7 +5,7 @@
 
 
 sources() ->
-    Paths = filelib:wildcard("src/**/erlang/mqctl_*.erl"),
+    Paths = filelib:wildcard("src/rabbitmq/erlang/mqctl_*.erl"),
     [ Text || Path <- Paths, {ok, Text} <- [file:read_file(Path)] ].
 
 

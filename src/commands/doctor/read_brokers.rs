@@ -7,6 +7,7 @@ use super::probe_script::{script, script_for_vm};
 use super::unread;
 use crate::chart::ResourceNames;
 use crate::commands::recover::evidence::broker_reading::BrokerReading;
+use crate::commands::recover::evidence::damage::Damage;
 use crate::commands::recover::evidence::last_run::LastRun;
 use crate::commands::recover::evidence::saved_readings::SavedReadings;
 use crate::commands::recover::evidence::{BrokerEvidence, Evidence};
@@ -328,6 +329,7 @@ impl PartialReading {
             runs,
             is_separate_broker: false,
             crashes: matches!(self.pod.state, PodState::Crashed(_)),
+            damage: if runs { None } else { Damage::from_logs(&self.logs) },
             phase,
             started,
             reading,

@@ -6,9 +6,11 @@ use serde_json::{Value, json};
 use super::finding::with_remark;
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::chart::settings::{self, Place, Setting};
+use crate::commands::recover::strategy;
 use crate::error::code::ErrorCode;
 use crate::release::catalogue::{self, ComputedFix, Match, Origin, Subject};
 use crate::system::units::parse_thousandths;
+use crate::text::mqctl;
 use crate::text::{Command, Text, text};
 
 /// The cause and the fix for the messages about one pod.
@@ -46,7 +48,7 @@ pub(super) fn find(
 pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -> Text {
     let case = Case { snapshot, broker, found };
     match found.message.computed {
-        None | Some(ComputedFix::ReplaceBroker) => found.fix(&Subject {
+        None => found.fix(&Subject {
             name: case.profile_name(),
             pod: case.pod(),
             node: broker.pod.node.as_deref().unwrap_or("NODE"),
@@ -70,6 +72,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
             case.upgrade_with_value(Place::PullPolicy, &[], "IfNotPresent")
         }
         Some(ComputedFix::PullSecret) => add_pull_secret(&case),
+        Some(ComputedFix::RecoverDamaged) => recover_damaged(snapshot),
         Some(ComputedFix::SmallerRequest) => make_pod_fit(&case),
         Some(ComputedFix::Toleration) => {
             let toleration = json!({"key": found.group("taint"), "operator": "Exists"});
@@ -135,6 +138,19 @@ impl Case<'_> {
         let user = self.broker.pod.object.spec.security_context.run_as_user;
         let image = self.broker.pod.image.as_deref().unwrap_or_default();
         user.unwrap_or(if image.contains("bitnami") { 1001 } else { 999 })
+    }
+}
+
+/// Names the strategy that `recover` will recommend, and what it loses.
+fn recover_damaged(snapshot: &Snapshot) -> Text {
+    let name = &snapshot.profile.name;
+    let options = strategy::evaluate_all(&snapshot.evidence, None);
+    let recover = mqctl!["recover", name];
+
+    match strategy::recommended(&options) {
+        Some(best) => with_remark(recover, format!("{}: {}", best.title(), best.risk)),
+        // Only `recover` reads the volumes of stopped brokers.
+        None => with_remark(recover, "reads the volumes, and shows what a repair would lose"),
     }
 }
 

@@ -1,15 +1,19 @@
 //! One release of `mqctl list`, as far as its StatefulSet, Services or volumes describe it.
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 
 use super::listed::Listed;
 use crate::chart::EmbeddedChart;
 use crate::release::state::pod::image_parts;
+use crate::release::verdict::Verdict;
 use crate::text::Command;
 
 /// A profile on this computer, and the release that it describes.
 pub(super) struct LocalProfile {
     pub(super) name: String,
+    pub(super) path: PathBuf,
     /// How a command selects the profile: by its name, or with `--profile`.
     pub(super) arguments: Vec<String>,
     /// The profile may be used with the kube context of this run.
@@ -63,14 +67,16 @@ pub(super) struct Entry {
     image_tag: Option<String>,
     replicas: u32,
     ready_pods: u32,
+    /// `None` without a profile or without brokers.
+    verdict: Option<&'static str>,
     managed_by: ManagedBy,
     profile: Option<String>,
     pub(super) next: Option<Command>,
 }
 
 impl Entry {
-    pub(super) const HEADINGS: [&str; 6] =
-        ["namespace", "release", "chart", "version", "ready", "managed"];
+    pub(super) const HEADINGS: [&str; 7] =
+        ["namespace", "release", "chart", "version", "ready", "health", "managed"];
 
     /// Reads a StatefulSet. Returns `None` if it does not run RabbitMQ.
     pub(super) fn from_stateful_set(set: &Listed, profiles: &[LocalProfile]) -> Option<Self> {
@@ -103,7 +109,6 @@ impl Entry {
             ..Self::new(set, release.unwrap_or(&metadata.name), State::Installed, profile)
         };
         entry.next = match profile {
-            Some(profile) if entry.ready_pods < entry.replicas => Some(profile.command("doctor")),
             Some(profile) => Some(profile.command("status")),
             None if managed_by == ManagedBy::Helm => Some(entry.import_command(profiles)),
             None => None,
@@ -148,10 +153,27 @@ impl Entry {
             image_tag: None,
             replicas: 0,
             ready_pods: 0,
+            verdict: None,
             managed_by: if profile.is_some() { ManagedBy::Profile } else { ManagedBy::NoProfile },
             profile: profile.map(|profile| profile.name.clone()),
             next: profile.map(|profile| profile.command("status")),
         }
+    }
+
+    /// Gets the verdict of a release that has a profile and should have brokers.
+    pub(super) fn examine(
+        &mut self,
+        profiles: &[LocalProfile],
+        verdict_of: impl Fn(&LocalProfile) -> Verdict,
+    ) {
+        let has_brokers = self.managed_by == ManagedBy::Profile && self.replicas > 0;
+        let profile = find_profile(profiles, &self.namespace, &self.release);
+        let Some(profile) = profile.filter(|_| has_brokers) else { return };
+
+        let verdict = verdict_of(profile);
+        self.verdict = Some(verdict.word());
+        self.next =
+            Some(profile.command(if verdict == Verdict::Unhealthy { "doctor" } else { "status" }));
     }
 
     pub(super) fn is_same_release(&self, other: &Self) -> bool {
@@ -171,7 +193,7 @@ impl Entry {
         Command::mqctl(words)
     }
 
-    pub(super) fn to_row(&self) -> [String; 6] {
+    pub(super) fn to_row(&self) -> [String; 7] {
         let version =
             self.image_tag.as_deref().and_then(|tag| tag.split(['-', '@']).next()).unwrap_or("?");
         let ready = match (self.state, self.ready_pods, self.replicas) {
@@ -189,7 +211,16 @@ impl Entry {
         };
 
         let chart = self.chart.as_deref().unwrap_or("-");
-        [self.namespace.as_str(), &self.release, chart, version, &ready, managed].map(str::to_owned)
+        [
+            self.namespace.as_str(),
+            &self.release,
+            chart,
+            version,
+            &ready,
+            self.verdict.unwrap_or("-"),
+            managed,
+        ]
+        .map(str::to_owned)
     }
 }
 

@@ -1,4 +1,4 @@
-//! `mqctl list`: all RabbitMQ releases from three parallel reads.
+//! `mqctl list`: all RabbitMQ releases of the cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,13 +7,15 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 
+use super::status;
 use super::status::watch::{Frame, watch};
+use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
 use crate::profile;
 use crate::profile::draft;
-use crate::release::verdict::{self, FailedRead};
+use crate::release::verdict::{self, FailedRead, Verdict};
 use crate::system::process::{CommandOutput, CommandSpec, Program};
 use crate::system::secret::SecretStore;
 use crate::text::{Style, mqctl, text};
@@ -27,12 +29,12 @@ mod listed;
 /// List all RabbitMQ releases in the Kubernetes cluster
 ///
 /// Shows each StatefulSet that runs RabbitMQ, and whether mqctl can manage it. The version is the
-/// image tag. The list shows only whether pods are ready; `mqctl status` asks the brokers. It also
+/// image tag. A release with a profile has the health that `mqctl status` reports. The list also
 /// shows releases of which only Services or volumes are left.
 ///
 /// mqctl reads all namespaces, unless you pass --namespace. Without the permission for that, it
 /// reads the namespaces of your profiles. Exit code 69 means that not everything could be read.
-/// Pods do not change the exit code.
+/// The health does not change the exit code.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl list                     list the releases of all namespaces
@@ -86,10 +88,29 @@ fn read_profile(path: &Path, arguments: &[&str], target: &Target) -> Option<Loca
             .is_none_or(|context| Some(context) == target.context.as_deref()),
         arguments: arguments.iter().map(|&word| word.to_owned()).collect(),
         name,
+        path: path.to_owned(),
     })
 }
 
 fn fetch<'a>(
+    context: &Context,
+    target: &'a Target,
+    profiles: &[LocalProfile],
+) -> Result<ReleaseList<'a>> {
+    let mut list = fetch_objects(context, target, profiles)?;
+
+    // `status`, which the list then suggests, shows the error.
+    let verdict_of = |profile: &LocalProfile| {
+        let release = context.load_file(&profile.path, LookupPolicy::IfNeeded);
+        release.and_then(|release| status::verdict(context, &release)).unwrap_or(Verdict::Unknown)
+    };
+    for entry in &mut list.entries {
+        entry.examine(profiles, verdict_of);
+    }
+    Ok(list)
+}
+
+fn fetch_objects<'a>(
     context: &Context,
     target: &'a Target,
     profiles: &[LocalProfile],
@@ -201,7 +222,6 @@ impl ReleaseList<'_> {
             page.table(Table::new(rows));
 
             page.blank();
-            page.line("`ready` counts ready pods. It does not show alarms or a split cluster.");
             for next in self.entries.iter().filter_map(|entry| entry.next.clone()) {
                 page.labeled(Style::Label, "next:", next);
             }

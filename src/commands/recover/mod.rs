@@ -302,7 +302,9 @@ fn run_recovery(
 
     let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
     let mut plan = outage.plan(selected, command, &outgoing, timeout)?;
-    profile_line::add_to(&mut plan, context, &outage.release.profile)?;
+    if selected.strategy != Strategy::Replace {
+        profile_line::add_to(&mut plan, context, &outage.release.profile)?;
+    }
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
     if plan.impact() == Impact::Destructive {
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);

@@ -19,6 +19,7 @@ use crate::commands::doctor::unknown::unknown;
 use crate::context::Context;
 use crate::engine::{Plan, lease};
 use crate::error::{ErrorKind, Failure};
+use crate::helm;
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
@@ -35,6 +36,7 @@ use crate::release::observe::{StateQuery, fetch_for_recovery, require_permission
 use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::release::state::recovery_note::RecoveryInProgress;
 use crate::release::state::{BrokerPod, ClusterState};
+use crate::release::verdict::FailedRead;
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
@@ -96,6 +98,12 @@ impl Outage {
 
         let mut health = HealthReport::default();
         if readings.evidence.healthy() {
+            let listed = context.tools.run(&helm::list(target), &SecretStore::default());
+            match listed.and_then(|reply| helm::read_list(&reply)) {
+                Ok(listed) => state.release = listed,
+                Err(error) => readings.failed.push(FailedRead::from_error("helm list", error)),
+            }
+
             let expected = &ExpectedHealth::of(&release);
             let secrets = &credentials::local_to_compare(context, profile)?.secrets;
             let query = HealthQuery { expected, target, names: &release.names, secrets };

@@ -26,6 +26,10 @@ fn sentence(outage: &Outage) -> String {
         return format!("{pods_run} without users and queues after a refused upgrade to 4.3");
     }
 
+    if let Some((pod, damage)) = evidence.damaged_files().next() {
+        return format!("{pod} cannot start: {}", damage.cause);
+    }
+
     let stopped: Vec<&BrokerEvidence> = evidence.nodes.iter().filter(|node| !node.runs).collect();
     if stopped.is_empty() {
         return "the start gate still holds brokers back at their next start".to_owned();

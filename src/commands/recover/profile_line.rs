@@ -1,5 +1,5 @@
-//! Keeps the profile in step with the StatefulSet, which every recovery leaves with the pod
-//! management policy `Parallel`. Otherwise the next upgrade is refused.
+//! Keeps the profile in step with the StatefulSet, which every recovery but `replace` leaves with
+//! the pod management policy `Parallel`. Otherwise the next upgrade is refused.
 
 use anyhow::Result;
 

@@ -31,10 +31,12 @@ use crate::ui::screen::{InterimPage, Stream};
 /// How long a person waits for the brokers before the rest of the page appears.
 const PATIENCE: Duration = Duration::from_secs(2);
 
+/// With `shows_interim`, a person sees the page without the brokers while these are slow.
 pub(super) fn report<'a>(
     context: &Context,
     release: &'a Release,
     secrets: &'a SecretStore,
+    shows_interim: bool,
 ) -> Result<StatusReport<'a>> {
     let Release { profile, target, names } = release;
     let query = StateQuery::new(release, &[]);
@@ -51,7 +53,9 @@ pub(super) fn report<'a>(
     // A broker that hangs must not hide what the others report.
     let mut interim = None;
     let replies = context.tools.run_all_watching(&calls, secrets, PATIENCE, &mut |so_far| {
-        interim = show_interim(context, release, secrets, so_far);
+        if shows_interim {
+            interim = show_interim(context, release, secrets, so_far);
+        }
         let silent =
             silent_nodes::find(&context.tools, target, &names.pods, &so_far[first_broker..]);
         silent.into_iter().map(|pod| first_broker + pod).collect()

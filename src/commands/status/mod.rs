@@ -9,6 +9,7 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
 use crate::release::credentials;
+use crate::release::verdict::Verdict;
 use crate::text::{Text, mqctl};
 use report::StatusReport;
 use watch::{Frame, watch};
@@ -48,7 +49,7 @@ pub(crate) fn run(args: &StatusArgs, context: &Context) -> Result<ExitCode> {
     let credentials = credentials::to_compare(context, &release)?;
 
     let fetch_report = || {
-        fetch::report(context, &release, &credentials.secrets)
+        fetch::report(context, &release, &credentials.secrets, true)
             .map_err(|error| with_next_command(error, &release))
     };
     if args.watch {
@@ -58,6 +59,12 @@ pub(crate) fn run(args: &StatusArgs, context: &Context) -> Result<ExitCode> {
     let report = fetch_report()?;
     frame(context, &report).print();
     Ok(report.verdict().outcome(ExitCode::Failed))
+}
+
+/// Returns the verdict that `status` would print.
+pub(super) fn verdict(context: &Context, release: &Release) -> Result<Verdict> {
+    let credentials = credentials::to_compare(context, release)?;
+    Ok(fetch::report(context, release, &credentials.secrets, false)?.verdict())
 }
 
 fn frame(context: &Context, report: &StatusReport<'_>) -> Frame {

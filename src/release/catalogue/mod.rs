@@ -44,6 +44,8 @@ pub struct KnownMessage {
     remark: Option<String>,
     /// The fix that `doctor` prints instead, because it knows the cluster.
     pub(crate) computed: Option<ComputedFix>,
+    /// The kind of damaged file, if mqctl can repair it.
+    pub(crate) file: Option<FileKind>,
     pub risk: String,
     /// The next start may succeed without a change, for example because a peer runs by then.
     #[serde(default)]
@@ -124,11 +126,25 @@ pub(crate) enum ComputedFix {
     NumericUser,
     PullPolicy,
     PullSecret,
-    ReplaceBroker,
+    RecoverDamaged,
     SmallerRequest,
     Toleration,
     WritableRoot,
     WritableVolume,
+}
+
+/// A kind of file that `repair_file.erl` can repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::IntoStaticStr)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+pub enum FileKind {
+    FeatureFlags,
+    /// `meta.dets` and `recovery.dets`, which only shorten a start.
+    Hints,
+    MemberList,
+    MetadataLog,
+    QueueLog,
+    Segment,
 }
 
 fn code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ErrorCode, D::Error> {

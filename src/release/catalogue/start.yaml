@@ -18,9 +18,9 @@
   origin: start
   patterns:
     - '(wal_checksum_validation_failure|unknown_wal_file_format)[^"]*\{child,undefined,coordination'
-  fix: restore the volume from a snapshot, or repair the file by hand
-  run: mqctl explain DAMAGED-DATA
-  computed: replace-broker
+  run: mqctl recover {name}
+  computed: recover-damaged
+  file: metadata-log
   risk: without this file, the newest queues, users and policies are lost, or all of them
   source: seen with RabbitMQ 3.10.8 and 4.2.5
   example: 'Error during startup: {error,{{shutdown,{failed_to_start_child,ra_log_wal,{unknown_wal_file_format,<<0,0,0,0>>,0}}},{child,undefined,coordination}}}'
@@ -30,9 +30,9 @@
   origin: start
   patterns:
     - '(wal_checksum_validation_failure|unknown_wal_file_format)[^"]*\{child,undefined,quorum_queues'
-  fix: restore the volume from a snapshot, or repair the file by hand
-  run: mqctl explain DAMAGED-DATA
-  computed: replace-broker
+  run: mqctl recover {name}
+  computed: recover-damaged
+  file: queue-log
   risk: without this file, the newest messages of all quorum queues are lost, or all of them
   source: seen with RabbitMQ 3.10.8 and 4.2.5
   example: 'Error during startup: {error,{{shutdown,{failed_to_start_child,ra_log_wal,wal_checksum_validation_failure}},{child,undefined,quorum_queues}}}'
@@ -42,9 +42,9 @@
   origin: start
   patterns:
     - 'segment_writer: failed to open segment file /\S*/(?<file>(quorum|coordination)/\S+) error: \{error,invalid_segment_format'
-  fix: restore the volume from a snapshot, or repair the file by hand
-  run: mqctl explain DAMAGED-DATA
-  computed: replace-broker
+  run: mqctl recover {name}
+  computed: recover-damaged
+  file: segment
   risk: the messages or the metadata in this file are lost
   source: seen with RabbitMQ 4.2.5
   example: 'segment_writer: failed to open segment file /var/lib/rabbitmq/mnesia/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/01.segment error: {error,invalid_segment_format}. Exiting'
@@ -54,9 +54,8 @@
   origin: start
   patterns:
     - '\{(error,invalid_segment_format|ra_log_segment_crc_check_failure|ra_log_segment_unexpected_eof|corrupt_log)[,}]'
-  fix: restore the volume from a snapshot, or repair the file by hand
-  run: mqctl explain DAMAGED-DATA
-  computed: replace-broker
+  run: mqctl recover {name}
+  computed: recover-damaged
   risk: the messages or the metadata in this file are lost
   source: rabbitmq/ra, `ra_log_segment`, `ra_log`
   example: 'Error during startup: {error,{segment_writer_segment_write_failure,[{error,invalid_segment_format}]}}'
@@ -65,22 +64,33 @@
   code: DAMAGED-DATA
   origin: start
   patterns:
-    - '\{(not_a_dets_file|format_8_no_longer_supported|premature_eof), ?"(?<file>/[\w@./-]+)"'
-  fix: restore the volume from a snapshot, or repair the file by hand
-  run: mqctl explain DAMAGED-DATA
-  computed: replace-broker
-  risk: recovery.dets contains only hints; without another file, queues or all metadata are lost
+    - '\{(not_a_dets_file|format_8_no_longer_supported|premature_eof), ?"(?<file>/[\w@./-]+/(meta|recovery)\.dets)"'
+  run: mqctl recover {name}
+  computed: recover-damaged
+  file: hints
+  risk: none; RabbitMQ finds what the file contained in its other files
   source: seen with RabbitMQ 3.10.8 and 4.2.5; rabbitmq-server pull request 2194
   example: 'Error during startup: {error,{badmatch,{error,{format_8_no_longer_supported,"/var/lib/rabbitmq/mnesia/rabbit@q-0/quorum/rabbit@q-0/meta.dets"}}}}'
+
+- cause: its file {file} is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - '\{(not_a_dets_file|format_8_no_longer_supported|premature_eof), ?"(?<file>/[\w@./-]+)"'
+  run: mqctl recover {name}
+  computed: recover-damaged
+  risk: without this file, queues or all metadata are lost
+  source: seen with RabbitMQ 3.10.8
+  example: '** FATAL ** mnesia_tm crashed: {error,{format_8_no_longer_supported,"/var/lib/rabbitmq/mnesia/rabbit@q-0/schema.DAT"}}'
 
 - cause: its file cluster_nodes.config or nodes_running_at_shutdown is damaged
   code: DAMAGED-DATA
   origin: start
   patterns:
     - '\{(error,)?corrupt_(cluster_status|or_missing_cluster)_files,'
-  fix: restore the volume from a snapshot, or repair the file by hand
-  run: mqctl explain DAMAGED-DATA
-  computed: replace-broker
+  run: mqctl recover {name}
+  computed: recover-damaged
+  file: member-list
   risk: both files only list the members of the cluster
   source: seen with RabbitMQ 3.10.8
   example: throw:{error,corrupt_cluster_status_files,[]}
@@ -90,10 +100,10 @@
   origin: start
   patterns:
     - rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0, line
-  fix: restore the volume from a snapshot, or repair the file by hand
-  run: mqctl explain DAMAGED-DATA
-  computed: replace-broker
-  risk: none if the file is copied from a broker of the same cluster
+  run: mqctl recover {name}
+  computed: recover-damaged
+  file: feature-flags
+  risk: none; mqctl writes the list again
   source: seen with RabbitMQ 3.10.8 and 4.2.5
   example: error:{case_clause,{ok,[]}} rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0, line 1217
 
@@ -102,9 +112,8 @@
   origin: start
   patterns:
     - '\{rabbit_queue_index,(scan_queue_segments|journal_minus_segment1|segment_plus_journal1),'
-  fix: restore the volume from a snapshot, or repair the file by hand
-  run: mqctl explain DAMAGED-DATA
-  computed: replace-broker
+  run: mqctl recover {name}
+  computed: recover-damaged
   risk: without its folder, the messages of this queue are lost
   source: rabbitmq-server issue 16847, pull request 3253
   example: '{{badmatch,#{}},[{rabbit_queue_index,scan_queue_segments,3,[]}]}'

@@ -27,7 +27,13 @@ impl UnfinishedRotation {
 /// Refuses to use the secrets while their rotation is half done.
 pub(crate) fn require_no_rotation(state: &ClusterState, profile: &Profile) -> Result<(), Failure> {
     let Some(secret) = state.secret_annotations.rotation else { return Ok(()) };
-    Err(Unfinished::new(OperationKind::rotation_of(secret), state, profile).refusal())
+    Err(Unfinished::new(
+        OperationKind::rotation_of(secret),
+        state,
+        &profile.name,
+        profile.release.as_str(),
+    )
+    .refusal())
 }
 
 /// Lets a recovery run during an unfinished rotation of the password, because that rotation needs a

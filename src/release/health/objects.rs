@@ -27,11 +27,8 @@ impl Health<'_> {
             findings.push(Finding::error(ErrorCode::HelmPending, title).fix(doctor.clone()));
         }
 
-        if self.state.rebuild().is_some() {
-            let title = "a rebuild was interrupted";
-            findings.push(Finding::error(ErrorCode::Recovery, title).fix(doctor.clone()));
-        }
-
+        let unfinished = self.state.unfinished_of(&self.expected.profile, &self.target.release);
+        findings.extend(unfinished.map(|operation| operation.finding()));
         for claim in &self.state.claims {
             if claim.metadata.deletion_timestamp.is_some() {
                 let title = format!("Kubernetes is deleting {}", claim.metadata.name);

@@ -8,6 +8,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::operation_record::OperationKind;
 use crate::kube::restart::RESTARTING;
 use crate::profile::Profile;
+use crate::release::finding::{Finding, with_remark};
 use crate::system::secret::SecretKind;
 use crate::text::{Command, Text, mqctl, text};
 
@@ -25,10 +26,15 @@ pub struct Unfinished {
 impl ClusterState {
     /// The operation that is half done. `None` while a running process holds the Lease.
     pub fn unfinished(&self, profile: &Profile) -> Option<Unfinished> {
+        self.unfinished_of(&profile.name, profile.release.as_str())
+    }
+
+    /// The same, by the names of the profile and of its release.
+    pub(crate) fn unfinished_of(&self, name: &str, release: &str) -> Option<Unfinished> {
         if self.lease.as_ref().is_some_and(|lease| !lease.is_expired) {
             return None;
         }
-        Some(Unfinished::new(self.operation()?, self, profile))
+        Some(Unfinished::new(self.operation()?, self, name, release))
     }
 
     /// The operation in progress. Data that an operation has saved counts even if the Lease was
@@ -86,8 +92,12 @@ impl OperationKind {
 }
 
 impl Unfinished {
-    pub(crate) fn new(kind: OperationKind, state: &ClusterState, profile: &Profile) -> Self {
-        let name = &profile.name;
+    pub(crate) fn new(
+        kind: OperationKind,
+        state: &ClusterState,
+        name: &str,
+        release: &str,
+    ) -> Self {
         let recovery = format!("a recovery ({})", state.recovery().unwrap_or_default());
         let unlock = Some(mqctl!["unlock", name]);
         let with_abandon = |subject, command: Command| {
@@ -137,7 +147,7 @@ impl Unfinished {
             abandon = None;
         }
 
-        let description = format!("{subject} of `{}` was interrupted", profile.release);
+        let description = format!("{subject} of `{release}` was interrupted");
         Self { kind, description, finish, abandon }
     }
 
@@ -152,6 +162,22 @@ impl Unfinished {
             Some(abandon) => failure.hint(abandon.clone().comment("abandons it")),
             None => failure,
         }
+    }
+
+    pub(crate) fn finding(&self) -> Finding {
+        let finish = self.finish.clone();
+        let fix = match self.abandon.clone() {
+            Some(abandon) => with_remark(finish, text!["or abandon it: ", abandon]),
+            None => finish.into(),
+        };
+
+        let finding = Finding::error(ErrorCode::Unfinished, &self.description)
+            .evidence("mqctl's record of the operation; no process works on it")
+            .fix(fix);
+        if matches!(self.kind, OperationKind::Rebuild | OperationKind::Purge) {
+            return finding.risk("finishing it deletes the old volumes with their messages");
+        }
+        finding
     }
 
     /// The description and both ways out, in one line.

@@ -116,7 +116,8 @@ impl Advised {
                 .filter(|word| !word.is_empty())
                 .take_while(|word| word.starts_with("mq-"));
             loss.classic_queues_of.extend(pods.map(str::to_owned));
-            loss.newest |= strategy.contains("what only they knew");
+            loss.newest |=
+                strategy.contains("what only they knew") || strategy.contains("from the damage on");
         }
         loss
     }

@@ -48,10 +48,9 @@ impl Release {
         self.advised.transcript()
     }
 
-    /// Runs one row. Returns the promises that mqctl has broken, without the known gaps of that
-    /// row.
+    /// Runs one row. Returns the promises that mqctl has broken.
     pub(super) fn drill(&mut self, fault: &Fault) -> Vec<String> {
-        let mut broken = self.under_traffic(&fault.may_lose(&self.world), |release| {
+        self.under_traffic(&fault.may_lose(&self.world), |release| {
             (fault.cause)(release);
 
             let report = until_first(&release.world, fault.finding);
@@ -75,14 +74,7 @@ impl Release {
             }
             broken.extend(missing(release.transcript(), fault.says, "the way out"));
             broken
-        });
-
-        let is_known =
-            |promise: &mut String| fault.known_gaps.iter().any(|gap| promise.contains(gap));
-        for gap in broken.extract_if(.., is_known) {
-            println!("       known gap of `{}`: {gap}", fault.name);
-        }
-        broken
+        })
     }
 
     /// Disturbs the release while clients publish, follows the advice back to health, and asks the

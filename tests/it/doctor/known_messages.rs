@@ -13,7 +13,7 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::recover::evidence::logged;
 
-fn log(name: &str) -> String {
+pub fn log(name: &str) -> String {
     let file = format!("{}/scenarios/logs/{name}.log", env!("CARGO_MANIFEST_DIR"));
     std::fs::read_to_string(file).unwrap()
 }

@@ -6,8 +6,9 @@ pub mod findings;
 mod force_boot_leftovers;
 mod forged_logs;
 mod healthy;
-mod known_messages;
+pub mod known_messages;
 mod latent_problems;
+mod one_verdict;
 mod remedies;
 pub mod scenarios;
 

@@ -24,6 +24,8 @@ pub fn given(state: &str) -> World {
         "a full shutdown" => recover::deadlock(),
         "a tie after a full shutdown" => recover::trap(),
         "queues that do not run" => recover::queues::given("stopped-processes"),
+        "a broker with a classic queue" => recover::replace::whole(),
+        "a damaged file" => recover::damaged_files::damaged("quorum-wal"),
         "an interrupted rotation" => interrupted_rotation(),
         "lost credentials" => credentials::adopt::forgotten(PASSWORD),
         "a release of Helm alone" => installed_by_helm(),

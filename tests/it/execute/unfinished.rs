@@ -11,9 +11,9 @@ use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{SECRETS_FILE, World};
 use crate::lifecycle::restart::with_queues;
-use crate::migrate;
 use crate::upgrade::more_memory;
 use crate::upgrade::recreate_statefulset::larger;
+use crate::{migrate, recover};
 
 const LEASE: &str = "cluster/lease.prodmq-mqctl";
 const ROTATE: &str = "credentials rotate prodmq";
@@ -133,6 +133,44 @@ fn assert_ways_out(case: Case) {
         }
     }
     assert!(has_been_unfinished, "{}", case.0);
+}
+
+/// All kill points take several thousand runs, so only `tests/run --all` asks for them.
+#[test]
+fn each_other_command_is_refused_or_leaves_a_whole_release() {
+    let recovery: Case = ("recover prodmq --strategy auto", recover::trap);
+    let tries_all = std::env::var_os("MQCTL_ALL_KILL_POINTS").is_some();
+
+    std::thread::scope(|scope| {
+        for case in CASES.into_iter().chain([recovery]) {
+            scope.spawn(move || {
+                let worlds = killed_worlds(case);
+                for (number, killed) in worlds.iter().enumerate() {
+                    if tries_all || number == worlds.len() / 2 {
+                        assert_other_commands(killed, case.0, number);
+                    }
+                }
+            });
+        }
+    });
+}
+
+fn assert_other_commands(killed: &World, line: &str, number: usize) {
+    let before = status(killed)["unfinished"].take();
+    let others = CASES.map(|(line, _)| line).into_iter().chain(["unlock prodmq"]);
+
+    for other in others.filter(|other| *other != line) {
+        let world = killed.copy();
+        let ran = run(&world, other);
+        let story = format!("`{line}` was killed in state {number}\n{}", ran.output());
+
+        if ran.code != Some(0) {
+            ran.assert_unchanged();
+            assert!(ran.code == Some(78) && ran.stderr.contains("hint: "), "{story}");
+        } else if before.is_null() || status(&world)["unfinished"] != before {
+            assert_whole(&world, &story);
+        }
+    }
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::recover::resume::nothing_is_left;
 use crate::recover::{AUTO, stateful_set, trap};
 
 /// `prodmq-0` serves clients, and `prodmq-1` fails repeatedly.
-fn one_fails() -> World {
+pub fn one_fails() -> World {
     let world = trap();
     for pod in ["prodmq-0", "prodmq-2"] {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &objects::running(true)));

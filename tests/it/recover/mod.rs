@@ -2,6 +2,7 @@
 
 mod chart_secret;
 mod crash_loops;
+pub mod damaged_files;
 pub mod evidence;
 pub mod force_boot_by_chart;
 mod force_boot_interrupted;
@@ -15,6 +16,7 @@ mod probe;
 pub mod prompts;
 pub mod queues;
 pub mod repair;
+pub mod replace;
 pub mod resume;
 pub mod stop_order;
 mod strategies;

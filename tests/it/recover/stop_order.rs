@@ -30,6 +30,7 @@ fn node(reading: BrokerReading) -> BrokerEvidence {
         runs: false,
         is_separate_broker: false,
         crashes: false,
+        damage: None,
         phase: None,
         started: None,
         reading: Some(reading),

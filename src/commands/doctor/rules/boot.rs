@@ -9,7 +9,7 @@ use crate::commands::doctor::finding::{Finding, pods_do};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::commands::recover::evidence::broker_reading::MetadataStore;
 use crate::commands::recover::evidence::{Conclusion, last_run};
-use crate::commands::recover::strategy::{evaluate_all, recommended};
+use crate::commands::recover::strategy::{Strategy, evaluate, evaluate_all, recommended};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
 use crate::rabbitmq::{self, BootPhase, pod_of};
@@ -45,6 +45,18 @@ pub(super) fn inconsistent(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opti
     {
         let recover = mqctl!["recover", snapshot.profile.name];
         return Some(finding.fix(recover).risk(risk_of_recovery(&option.risk)));
+    }
+
+    // The cluster runs, and has forgotten the one broker that still counts itself as a member.
+    if let Ok(details) = evaluate(Strategy::Replace, &snapshot.evidence, Some(&peer)).details
+        && details.first.contains(&replaced)
+    {
+        let title = format!("the cluster has forgotten {peer}, which cannot start with its data");
+        let name = &snapshot.profile.name;
+        let finding = Finding { title, ..finding }
+            .fix(mqctl!["recover", name, "--strategy", "replace", "--broker", peer])
+            .risk(format!("classic queues of {peer} are lost with their messages"));
+        return Some(finding);
     }
 
     let forget =

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::commands::doctor::finding::with_remark;
 use crate::commands::doctor::finding::{Finding, pods_do};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::commands::recover::evidence::EMPTY_SCHEMA_TABLES;
@@ -55,10 +56,21 @@ pub(super) fn split(snapshot: &Snapshot) -> Option<Finding> {
     let title = format!("one Service leads to {} separate clusters", clusters.len());
     let finding = Finding::error(ErrorCode::Split, title)
         .subjects(names(&booted))
-        .evidence_lines(clusters.iter().map(|members| format!("cluster: {}", members.join(", "))))
-        .fix(mqctl!["recover", snapshot.profile.name, "--evidence-only"])
-        .risk("resetting a broker loses its messages; first check which brokers have queues");
-    Some(finding)
+        .evidence_lines(clusters.iter().map(|members| format!("cluster: {}", members.join(", "))));
+
+    let name = &snapshot.profile.name;
+    let largest = clusters.iter().max_by_key(|members| members.len())?;
+    let mut outside = names(&booted);
+    outside.retain(|pod| !largest.iter().any(|member| member == pod));
+
+    Some(match outside[..] {
+        [pod] if largest.len() > 1 => finding
+            .fix(mqctl!["recover", name, "--strategy", "replace", "--broker", pod])
+            .risk(format!("all queues of {pod} are given up; let consumers drain them first")),
+        _ => finding
+            .fix(with_remark(mqctl!["rebuild", name], "no cluster has all brokers but one"))
+            .risk("all messages are lost; first drain the queues, and export the definitions"),
+    })
 }
 
 /// Returns whether the broker is a cluster of its own without any queue, while another broker knows

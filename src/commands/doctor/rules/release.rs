@@ -6,7 +6,7 @@ use crate::error::code::ErrorCode;
 use crate::kube::operation_record::OperationKind;
 use crate::release::lint::survived;
 use crate::release::state::{PodState, ScaledToZero, Unfinished};
-use crate::text::{Text, mqctl, text};
+use crate::text::{Text, mqctl};
 
 /// Seconds without a new pod after which a rollout counts as stopped.
 const ROLLOUT_PAUSE: i64 = 600;
@@ -37,7 +37,9 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
 /// Cause: an operation was interrupted.
 /// Source: mqctl's record of the operation in progress.
 pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
-    explaining_operation(snapshot).filter(|it| it.kind != OperationKind::Recover).map(half_done)
+    explaining_operation(snapshot)
+        .filter(|it| it.kind != OperationKind::Recover)
+        .map(|it| it.finding())
 }
 
 /// Symptom: the brokers may run, but the last steps of a command are missing.
@@ -46,28 +48,12 @@ pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
 /// Source: mqctl's record of the operation in progress.
 pub(super) fn unfinished_wait(snapshot: &Snapshot) -> Option<Finding> {
     let unfinished = snapshot.cluster.unfinished(&snapshot.profile)?;
-    unfinished.kind.waits_for_brokers().then(|| half_done(unfinished))
+    unfinished.kind.waits_for_brokers().then(|| unfinished.finding())
 }
 
 /// The operation that is half done, if it explains why brokers or the StatefulSet are missing.
 fn explaining_operation(snapshot: &Snapshot) -> Option<Unfinished> {
     snapshot.cluster.unfinished(&snapshot.profile).filter(|it| !it.kind.waits_for_brokers())
-}
-
-fn half_done(unfinished: Unfinished) -> Finding {
-    let Unfinished { kind, description, finish, abandon } = unfinished;
-    let fix = match abandon {
-        Some(abandon) => with_remark(finish, text!["or abandon it: ", abandon]),
-        None => finish.into(),
-    };
-
-    let finding = Finding::error(ErrorCode::Unfinished, description)
-        .evidence("mqctl's record of the operation; no process works on it")
-        .fix(fix);
-    if matches!(kind, OperationKind::Rebuild | OperationKind::Purge) {
-        return finding.risk("finishing it deletes the old volumes with their messages");
-    }
-    finding
 }
 
 /// Detects pods that are held back although no recovery is noted. Deleting a release also deletes

@@ -7,11 +7,14 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use crate::rabbitmq::BootPhase;
+use crate::release::catalogue::FileKind;
 use crate::system::timestamp::Timestamp;
 use broker_reading::{BrokerReading, MetadataStore};
+use damage::Damage;
 use shutdown_order::{Confidence, ShutdownOrder};
 
 pub mod broker_reading;
+pub mod damage;
 pub mod last_run;
 pub mod metadata_repair;
 pub mod saved_readings;
@@ -70,6 +73,24 @@ impl Evidence {
         self.nodes.iter().filter(|node| node.runs_without_metadata())
     }
 
+    /// Returns the pods whose brokers cannot start because of a damaged file.
+    pub fn damaged_files(&self) -> impl Iterator<Item = (&str, &Damage)> {
+        self.nodes.iter().filter_map(|node| Some((node.pod.as_str(), node.damage.as_ref()?)))
+    }
+
+    /// Returns the pods whose damaged files a recovery repairs.
+    pub fn repairable_files(&self) -> impl Iterator<Item = (&str, FileKind)> {
+        let has_peers = self.has_intact_majority();
+        self.damaged_files()
+            .filter_map(move |(pod, damage)| Some((pod, damage.repairable(has_peers)?)))
+    }
+
+    /// Returns whether a majority of the brokers has intact data, and so all that was confirmed.
+    pub fn has_intact_majority(&self) -> bool {
+        let intact = self.pods_where(|node| node.damage.is_none() && !node.is_blank());
+        2 * intact.len() > self.nodes.len()
+    }
+
     pub fn without_metadata(&self) -> impl Iterator<Item = &BrokerEvidence> {
         self.nodes.iter().filter(|node| node.has_lost_metadata())
     }
@@ -122,6 +143,7 @@ pub struct BrokerEvidence {
     pub is_separate_broker: bool,
     /// The container has crashed and waits for its next start.
     pub crashes: bool,
+    pub damage: Option<Damage>,
     /// The boot phase from the broker's log. `None` unless the pod is booting.
     pub phase: Option<BootPhase>,
     /// When the current container started, if it has not served clients yet. Its start may have

@@ -17,7 +17,9 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
 
     let mut steps = Vec::new();
     steps.extend(recovery.restore_secrets()?);
-    if recovery.is_resumed() {
+    if recovery.is_resumed() && input.strategy == Strategy::Replace {
+        steps.push(recovery.restore_ordinals());
+    } else if recovery.is_resumed() {
         steps.extend(recovery.start_together());
         steps.extend(recovery.disable_chart_force_boot());
         steps.retain(|step| !step.actions.iter().all(Action::is_wait));
@@ -53,6 +55,11 @@ fn loss_warning(input: &RecoveryInput<'_>) -> Option<Text> {
         return None;
     }
 
+    if input.strategy == Strategy::Replace {
+        let warning =
+            "a broker that was forgotten cannot start with its data; `replace` then helps";
+        return Some(warning.into());
+    }
     let why = evaluate(Strategy::Together, input.evidence, None).details.err()?;
     Some(format!("all brokers start at once, which can lose data: {why}").into())
 }

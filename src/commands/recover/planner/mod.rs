@@ -37,12 +37,12 @@ mod backup_data;
 mod hold_back;
 mod join_others;
 mod repair_metadata;
+mod repair_volumes;
 pub mod replace;
 pub(crate) mod save_evidence;
 mod secrets;
 pub mod start_first;
 mod start_together;
-mod upgrade_lock;
 
 const SAVE_PROGRESS: StepId = StepId("save the progress");
 
@@ -116,7 +116,7 @@ impl<'a> Recovery<'a> {
             steps.extend(self.repair_metadata(repair));
             steps.extend(self.disable_chart_force_boot());
         } else if self.details.first.is_empty() || self.cannot_hold_blank_back() {
-            steps.extend(self.remove_upgrade_locks()?);
+            steps.extend(self.repair_volumes()?);
             steps.extend(self.start_together());
             steps.extend(self.disable_chart_force_boot());
         } else {
@@ -153,12 +153,12 @@ impl<'a> Recovery<'a> {
                 steps.push(self.save_progress());
                 steps.push(self.hold_back_lost_pods());
             }
-            steps.extend(self.remove_upgrade_locks()?);
+            steps.extend(self.repair_volumes()?);
         } else {
             steps.extend(self.copy_folders());
             steps.push(self.save_progress());
             steps.extend(self.hold_back()?);
-            steps.extend(self.remove_upgrade_locks()?);
+            steps.extend(self.repair_volumes()?);
             steps.extend(self.start_first()?);
         }
         Ok(steps)

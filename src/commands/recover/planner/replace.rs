@@ -107,7 +107,10 @@ impl Replacement<'_> {
         let Self { recovery, pod, .. } = *self;
         let classic = self.queues_here().filter(|queue| queue.kind == QueueType::Classic);
         let lost: Vec<String> = classic.map(|queue| format!("`{queue}`")).collect();
-        let effect = if lost.is_empty() {
+        let is_member = self.queues.brokers.iter().any(|broker| pod_of(broker) == pod);
+        let effect = if !is_member && recovery.serves_clients(pod) {
+            format!("{pod} is a cluster of its own: all its queues and messages are given up")
+        } else if lost.is_empty() {
             format!("{pod} has no classic queue; quorum queues and streams keep their messages")
         } else {
             format!(

@@ -44,7 +44,7 @@ impl Recovery<'_> {
             // Brokers that could not find each other do not try again.
             let is_isolated =
                 self.state.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
-            pod.needs_recreation() || is_isolated || self.is_locked(&pod.name)
+            pod.needs_recreation() || is_isolated || self.needs_repair(&pod.name)
         });
         if pods.is_empty() {
             return None;
@@ -73,7 +73,9 @@ impl Recovery<'_> {
         // leftover force boot, or if the broker cannot find the others any more.
         let can_continue = !self.is_left_changed() && !self.state.hides_not_ready_pods;
         self.recreate_statefulset(step, &self.desired, |pod| {
-            can_continue && matches!(pod.state, PodState::Booting(_)) && !self.is_locked(&pod.name)
+            can_continue
+                && matches!(pod.state, PodState::Booting(_))
+                && !self.needs_repair(&pod.name)
         })
     }
 }

@@ -8,6 +8,7 @@ use super::evidence::{Conclusion, Evidence};
 
 pub use crate::release::state::recovery_note::{Strategy, StrategyDetails};
 
+mod damaged_files;
 mod khepri;
 mod mnesia;
 mod replace;
@@ -33,6 +34,8 @@ pub struct StrategyOption {
     pub risk: String,
     /// The estimated duration.
     pub seconds: u32,
+    /// The pods whose damaged files the strategy repairs first.
+    pub repairs: Vec<String>,
 }
 
 impl StrategyOption {
@@ -44,7 +47,7 @@ impl StrategyOption {
         let first = first.join(" and ");
         let lost = lost.join(" and ");
 
-        match self.strategy {
+        let start = match self.strategy {
             Strategy::Together if first.is_empty() => "start all together".to_owned(),
             Strategy::Together => format!("start {first} together, then the others"),
             Strategy::NewestFirst => format!("start {first} first, then the others"),
@@ -55,7 +58,12 @@ impl StrategyOption {
                 format!("continue with {first} alone, then let {lost} rejoin")
             }
             Strategy::Repair => "boot all brokers on Khepri, which has the metadata now".to_owned(),
+        };
+
+        if self.repairs.is_empty() {
+            return start;
         }
+        format!("repair the file of {}, {start}", self.repairs.join(" and "))
     }
 
     /// Returns the estimated duration, such as `about 30 s`.
@@ -90,7 +98,11 @@ pub fn evaluate(
         Ok((details, risk)) => (Ok(details), risk),
         Err(why) => (Err(why), String::new()),
     };
-    StrategyOption { strategy, details, risk, seconds: strategy.seconds() }
+    let repairs = match strategy {
+        Strategy::Replace | Strategy::Repair => Vec::new(),
+        _ => evidence.repairable_files().map(|(pod, _)| pod.to_owned()).collect(),
+    };
+    StrategyOption { strategy, details, risk, seconds: strategy.seconds(), repairs }
 }
 
 /// Returns the least harmful strategy that is allowed. A force boot is never recommended: the user
@@ -138,7 +150,7 @@ fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -
         return Err("all brokers run: there is nothing to recover".to_owned());
     }
 
-    match &evidence.conclusion {
+    let (details, risk) = match &evidence.conclusion {
         Conclusion::Running(running) => with_running_brokers(strategy, evidence, running),
         Conclusion::Mnesia(order) => mnesia::evaluate(strategy, evidence, order, requested_pod),
         Conclusion::Khepri(quorum) => khepri::evaluate(strategy, evidence, quorum, requested_pod),
@@ -154,7 +166,8 @@ fn check(strategy: Strategy, evidence: &Evidence, requested_pod: Option<&str>) -
             "the brokers' files belong to different metadata stores",
         ),
         Conclusion::Unread => Err("no broker could be read".to_owned()),
-    }
+    }?;
+    damaged_files::with_repairs(evidence, details, risk)
 }
 
 /// Allows only the repair. Any start or stop that leaves the brokers' files unchanged makes the

@@ -6,7 +6,8 @@ use crate::commands::recover::evidence::Evidence;
 use crate::release::state::{ClusterState, PodState};
 
 pub(super) fn evaluate(evidence: &Evidence, requested_pod: Option<&str>) -> Evaluation {
-    let Some(pod) = requested_pod else {
+    let damaged = evidence.damaged_files().next().map(|(pod, _)| pod);
+    let Some(pod) = requested_pod.or(damaged) else {
         return Err("name the broker whose data is given up with --broker".to_owned());
     };
 

@@ -87,6 +87,11 @@ pub fn last_resort(name: &str, evidence: &Evidence) -> Option<Text> {
         return Some(explain.comment("if an upgrade to 4.3 was refused; copy the volumes first"));
     }
 
+    if evidence.damaged_files().next().is_some() {
+        let explain = mqctl!["explain", "DAMAGED-DATA"].offline();
+        return Some(explain.comment("what is left if mqctl cannot repair the file"));
+    }
+
     let is_all_lost = evidence.nodes.iter().all(BrokerEvidence::is_blank);
     is_all_lost.then(|| rebuild_hint(name))
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{BITNAMI, Fault, ON_3_10, ON_MNESIA, ONE_BROKER, RECOVER_SEES_NOTHING};
+use super::{BITNAMI, Fault, ON_3_10, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
 use crate::harness::outage::{BOOT, eval};
 use crate::harness::world::NAME;
@@ -19,7 +19,6 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             is_core: true,
-            known_gaps: &[RECOVER_SEES_NOTHING],
             ..Fault::new("the password was changed by hand", ONE_BROKER, other_password, "CRED-PVC")
         },
         Fault::new("a force_load file was left, 3.10", ON_3_10, force_load_file, "FORCEBOOT-ON"),

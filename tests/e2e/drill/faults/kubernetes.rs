@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Fault, ON_KHEPRI, ON_MNESIA, ONE_BROKER, RECOVER_SEES_NOTHING, STATUS_SEES_NOTHING};
+use super::{Fault, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
 use crate::harness::kills::kill_after;
 use crate::harness::world::{NAME, World};
@@ -10,7 +10,6 @@ use crate::harness::world::{NAME, World};
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
-            known_gaps: &[STATUS_SEES_NOTHING, RECOVER_SEES_NOTHING],
             ..Fault::new("Helm was killed long ago", ONE_BROKER, pending_release, "HELM-PENDING")
         },
         Fault {
@@ -32,7 +31,6 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             evidence: &["the rotation of the password", "--abandon"],
-            known_gaps: &[RECOVER_SEES_NOTHING],
             ..Fault::new("mqctl is killed in a rotation", ONE_BROKER, killed_rotation, "UNFINISHED")
         },
         Fault {

@@ -1,6 +1,7 @@
 //! The table of faults. Each file has the rows of one kind, and the functions that cause them.
 
 mod brokers;
+mod damaged_files;
 mod kubernetes;
 mod queues;
 mod replace;
@@ -25,10 +26,6 @@ const CUSTOM: Setup = Setup::family(Family::Custom, Helm::Three, 3);
 const BITNAMI: Setup = Setup::family(Family::Bitnami, Helm::Four, 3);
 const CLOUDPIRATES: Setup = Setup::family(Family::CloudPirates, Helm::Four, 3);
 const GROUNDHOG2K: Setup = Setup::family(Family::Groundhog2k, Helm::Three, 3);
-
-// The known gaps of several rows.
-const RECOVER_SEES_NOTHING: &str = "`recover` says healthy";
-const STATUS_SEES_NOTHING: &str = "`status` says healthy";
 
 /// The setups that the soak runs side by side.
 pub(super) const SOAKED: [(&str, Setup); 3] =
@@ -55,11 +52,10 @@ pub(super) struct Fault {
     /// The ordinals of the brokers whose volumes are gone. mqctl must announce the loss of their
     /// classic queues.
     pub(super) lost_volumes: &'static [u32],
+    /// Whether messages from after the beginning of the fault may be lost, although no volume is.
+    pub(super) loses_newest: bool,
     /// Whether the only way out is a rebuild, which loses all messages.
     pub(super) needs_rebuild: bool,
-    /// Promises that mqctl is known to break here, as parts of the drill's complaints. The drill
-    /// only prints these.
-    pub(super) known_gaps: &'static [&'static str],
     /// Whether the next row can use the release.
     pub(super) leaves_whole: bool,
     /// Whether the fault hits the pods of other tests too.
@@ -85,8 +81,8 @@ impl Fault {
             remedy: None,
             says: &[],
             lost_volumes: &[],
+            loses_newest: false,
             needs_rebuild: false,
-            known_gaps: &[],
             leaves_whole: true,
             needs_whole_cluster: false,
             is_core: false,
@@ -97,7 +93,7 @@ impl Fault {
     pub(super) fn may_lose(&self, world: &World) -> Loss {
         let classic_queues_of =
             self.lost_volumes.iter().map(|ordinal| world.pod(*ordinal).to_owned()).collect();
-        let newest = 2 * self.lost_volumes.len() > world.brokers().len();
+        let newest = self.loses_newest || 2 * self.lost_volumes.len() > world.brokers().len();
         Loss { classic_queues_of, newest, all_messages: self.needs_rebuild }
     }
 }
@@ -112,6 +108,7 @@ pub(super) fn all() -> Vec<Fault> {
         kubernetes::rows(),
         serving::rows(),
         replace::rows(),
+        damaged_files::rows(),
     ];
     let longest = kinds.iter().map(Vec::len).max().unwrap_or_default();
     (0..longest)

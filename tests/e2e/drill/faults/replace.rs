@@ -43,6 +43,11 @@ pub(super) fn rows() -> Vec<Fault> {
                 "EMPTY-BROKER",
             )
         },
+        Fault {
+            evidence: &["the cluster has forgotten mq-2"],
+            lost_volumes: &[2],
+            ..Fault::new("a broker is forgotten by hand", ON_MNESIA, forget_by_hand, "INCONSISTENT")
+        },
         replaced("the first broker is replaced, Khepri", ON_KHEPRI),
         replaced("the first broker is replaced", ON_MNESIA),
         replaced("the first broker is replaced, 3.10", ON_3_10),
@@ -70,6 +75,14 @@ fn replace_first(release: &mut Release) {
     let pod = release.world.pod(0);
     let find = format!("find /var/lib/rabbitmq/ -path '*/mqctl-copy-of-{pod}.*' -name msg_stores");
     assert_ne!(release.world.namespace.shell(pod, &find), "", "the volume has the copy");
+}
+
+fn forget_by_hand(release: &mut Release) {
+    let world = &release.world;
+    let broker =
+        world.namespace.shell("mq-2", "rabbitmqctl -q stop_app; rabbitmqctl -q eval 'node().'");
+    world.namespace.shell("mq-0", &format!("rabbitmqctl forget_cluster_node {}", broker.trim()));
+    halt(world, &["mq-2"]);
 }
 
 fn lose_volume(release: &mut Release, ordinal: u32) {

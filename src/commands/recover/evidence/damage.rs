@@ -1,0 +1,43 @@
+//! A damaged file that ends each start of a broker, and what its repair loses.
+
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::log::events;
+use crate::release::catalogue::{self, FileKind, Origin};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Damage {
+    /// Such as "its file quorum/…/meta.dets is damaged".
+    pub cause: String,
+    /// `None` if mqctl cannot repair the file.
+    pub file: Option<FileKind>,
+}
+
+impl Damage {
+    /// Reads the last start that has failed. `logs` have passed `rabbitmq::log::trusted`, and are
+    /// those of the current container and of the one before it.
+    pub(crate) fn from_logs(logs: &[String; 2]) -> Option<Self> {
+        let failed = logs.iter().find(|log| !events::reasons(log).is_empty())?;
+        let found = catalogue::explain_start(&[Origin::Start], failed)?;
+
+        (found.message.code == ErrorCode::DamagedData)
+            .then(|| Self { cause: found.cause(), file: found.message.file })
+    }
+
+    /// Returns the file to repair. If peers have copies, they refill a log that was cut, but not a
+    /// gap in the middle of a queue: then it loses less to replace the broker.
+    pub fn repairable(&self, has_peers: bool) -> Option<FileKind> {
+        self.file.filter(|file| *file != FileKind::Segment || !has_peers)
+    }
+}
+
+/// What the repair of this file loses if no other broker has a copy.
+pub fn loss_without_peers(file: FileKind) -> Option<&'static str> {
+    match file {
+        FileKind::FeatureFlags | FileKind::Hints | FileKind::MemberList => None,
+        FileKind::QueueLog => Some("the messages of quorum queues from the damage on"),
+        FileKind::MetadataLog => {
+            Some("the queues and users that were declared from the damage on, possibly all")
+        }
+        FileKind::Segment => Some("the quorum queue or the metadata that the file belongs to"),
+    }
+}

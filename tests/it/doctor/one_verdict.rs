@@ -1,0 +1,66 @@
+//! `status`, `doctor`, `recover` and `list` agree, although all pods are ready.
+
+use serde_json::{Value, json};
+
+use super::{probe, probed};
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
+
+/// `prodmq-1` reports this about its clients.
+fn serving(report: &Value) -> World {
+    let world = probed(World::installed());
+    let pod = PODS[1];
+
+    let mut status = objects::broker_status(pod);
+    status["serving"] = report.clone();
+    world.object(&format!("answer.{pod}"), &status);
+    let field = format!("\"login\":true,\"serving\":{report}");
+    world.write(
+        &format!("cluster/probe.{pod}"),
+        &probe(pod, true).replace("\"login\":true", &field),
+    );
+
+    let mut set: Value = serde_json::from_str(
+        &std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap(),
+    )
+    .unwrap();
+    set["metadata"]["namespace"] = json!("rabbitmq");
+    set["metadata"]["annotations"]["meta.helm.sh/release-name"] = json!("prodmq");
+    set["spec"]["template"]["spec"]["containers"] =
+        json!([{"name": "rabbitmq", "image": "rabbitmq:4.3.6"}]);
+    world.object("statefulset.prodmq", &set);
+    world
+}
+
+fn verdicts(world: &World) -> [Value; 4] {
+    let json = |args: &[&str]| world.run(&[args, &["-o", "json"]].concat()).json();
+    [
+        json(&["status", "prodmq"])["verdict"].take(),
+        json(&["doctor", "prodmq"])["verdict"].take(),
+        json(&["recover", "prodmq", "--evidence-only"])["verdict"].take(),
+        json(&["list"])["releases"][0]["verdict"].take(),
+    ]
+}
+
+#[test]
+fn all_commands_have_the_same_verdict() {
+    assert_eq!(verdicts(&serving(&json!({}))), ["healthy"; 4]);
+
+    for (report, code) in [
+        (json!({"inMaintenance": true}), "MAINTENANCE"),
+        (json!({"closedPorts": [5672]}), "LISTENER"),
+        (json!({"otherData": [{"path": "/data/rabbit@old", "bytes": 4096}]}), "OTHER-DATA"),
+    ] {
+        let world = serving(&report);
+        assert_eq!(verdicts(&world), ["unhealthy"; 4], "{code}");
+        assert_eq!(
+            world.run(&["doctor", "prodmq", "-o", "json"]).json()["findings"][0]["code"],
+            code
+        );
+    }
+}
+
+#[test]
+fn a_broker_that_cannot_tell_is_not_healthy() {
+    assert_eq!(verdicts(&serving(&Value::Null)), ["unknown"; 4]);
+}

@@ -1,0 +1,73 @@
+//! A damaged file ends each start of `prodmq-1`. The logs are those of real brokers.
+
+use super::AUTO;
+use super::crash_loops::one_fails;
+use super::evidence::{logged, probe};
+use crate::doctor::known_messages::log;
+use crate::harness::objects::PODS;
+use crate::harness::world::World;
+use crate::recover::blank;
+
+const DRY_RUN: [&str; 5] = ["recover", "prodmq", "--strategy", "auto", "--dry-run"];
+
+pub fn damaged(recording: &str) -> World {
+    let world = one_fails();
+    world.write("cluster/log.prodmq-1", &logged("prodmq-1", &log(recording)));
+    world
+}
+
+fn recommended(world: &World) -> String {
+    let run = world.run(&DRY_RUN).assert_exit(0);
+    let line = run.stderr.lines().find(|line| line.ends_with("recommended"));
+    line.unwrap_or_else(|| panic!("{run}")).to_owned()
+}
+
+#[test]
+fn repairs_the_file_before_it_starts_the_broker() {
+    let run = damaged("quorum-wal").run(&AUTO).assert_exit(0);
+    assert!(run.stderr.contains("problem: prodmq-1 cannot start: the write-ahead log"), "{run}");
+
+    let calls: Vec<String> = run.plan_changes().iter().map(ToString::to_string).collect();
+    let repaired = calls.iter().position(|call| call.contains("mqctl-repair queue-log"));
+    let restarted = calls.iter().rposition(|call| call.ends_with("pod/prodmq-1"));
+    assert!(repaired.is_some() && repaired < restarted, "{run}");
+}
+
+#[test]
+fn recommends_what_loses_less() {
+    for recording in
+        ["quorum-wal", "coordination-wal", "feature-flags", "cluster-nodes", "meta-dets"]
+    {
+        let line = recommended(&damaged(recording));
+        assert!(line.contains("repair the file of prodmq-1"), "{recording}: {line}");
+        assert!(line.contains("loses nothing"), "{recording}: {line}");
+    }
+    for recording in ["schema", "segment"] {
+        let line = recommended(&damaged(recording));
+        assert!(line.contains("give up the data of prodmq-1"), "{recording}: {line}");
+    }
+}
+
+#[test]
+fn a_cut_log_needs_the_name_of_the_release_without_an_intact_majority() {
+    let world = damaged("quorum-wal");
+    let crashed = std::fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
+    world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
+    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
+    world.write("cluster/log.prodmq-2", &logged("prodmq-2", &log("quorum-wal")));
+
+    assert!(recommended(&world).contains("the messages of quorum queues from the damage on"));
+    let run = world.run(&AUTO).assert_exit(64);
+    assert!(run.stderr.contains("--confirm prodmq"), "{run}");
+}
+
+#[test]
+fn a_blank_volume_is_no_copy() {
+    let world = damaged("quorum-wal");
+    let crashed = std::fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
+    world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
+    blank(&world, "prodmq-2");
+
+    let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(64);
+    assert!(run.stderr.contains("from the damage on"), "{run}");
+}

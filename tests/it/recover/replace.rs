@@ -1,0 +1,75 @@
+//! `mqctl recover --strategy replace`
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::queues::recorded;
+use super::resume::nothing_is_left;
+use crate::doctor::probed;
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
+
+const REPLACE: [&str; 6] = ["recover", "prodmq", "--strategy", "replace", "--broker", "0"];
+const CONFIRM: [&str; 2] = ["--confirm", "prodmq"];
+
+fn with_queues(queues: &Value) -> World {
+    let world = probed(World::installed());
+    world.object("statefulset.prodmq", &super::stateful_set("Parallel", true));
+    for pod in PODS {
+        let mut claim = objects::named("PersistentVolumeClaim", &format!("data-{pod}"));
+        claim["status"] = json!({"phase": "Bound"});
+        world.object(&format!("persistentvolumeclaim.data-{pod}"), &claim);
+    }
+    world.respond("kubectl * exec *queues:list*false*", 0, &format!("mqctl {queues}"), "");
+    world
+}
+
+/// `prodmq-0` has a classic queue, and a member of all others.
+pub fn whole() -> World {
+    with_queues(&recorded("healthy", "prodmq"))
+}
+
+#[test]
+fn names_the_classic_queues_and_keeps_a_copy() {
+    let run = whole().run(&[&REPLACE[..], &["--dry-run"]].concat()).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.output());
+}
+
+#[test]
+fn needs_the_name_of_the_release() {
+    whole().run(&[&REPLACE[..], &["--yes"]].concat()).assert_exit(64).assert_unchanged();
+}
+
+#[test]
+fn refuses_if_a_queue_needs_the_broker() {
+    let mut queues = recorded("healthy", "prodmq");
+    queues["queues"][0]["online"] = json!(["rabbit@prodmq-0", "rabbit@prodmq-1"]);
+
+    let run = with_queues(&queues).run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("no majority without `prodmq-0`: `bills`"), "{run}");
+}
+
+#[test]
+fn refuses_if_another_broker_is_down() {
+    let world = whole();
+    world.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::without_image()));
+
+    let run = world.run(&[&REPLACE[..], &CONFIRM].concat()).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("prodmq-2 does not run"), "{run}");
+}
+
+#[test]
+fn can_be_finished_or_abandoned_after_each_kill() {
+    World::after_each_kill(whole, &[&REPLACE[..], &CONFIRM].concat(), |killed| {
+        for way_out in [&["--strategy", "auto"][..], &["--abandon"]] {
+            let world = killed.copy();
+            world.run(&[&REPLACE[..2], way_out, &CONFIRM].concat()).assert_exit(0);
+
+            assert!(world.path("cluster/statefulset.prodmq").exists());
+            nothing_is_left(&world);
+        }
+    });
+}
