@@ -21,69 +21,79 @@ fn lists_all_codes() {
     let run = World::new().run(&["explain"]).assert_exit(0);
     assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
     assert_snapshot!(run.stdout, @"
-    CRED-MISMATCH     profile, Secret and broker have different Erlang cookies or passwords
-    CRED-UNKNOWN      the password or Erlang cookie for existing volumes was not found
-    VERSION-STEP      the existing volumes do not allow this change of the RabbitMQ version
-    IMMUTABLE         the change affects an immutable field of the StatefulSet
-    NOT-WHOLE         a broker is missing or has an alarm, so mqctl does not restart others
-    UNFINISHED        an operation was interrupted and is half done
-    STORAGE-CLASS     the cluster has no StorageClass of this name
-    VOLUMES           the existing volumes differ from the profile in size or class
-    RELEASE-TAKEN     a Helm release of this name exists, but uses another chart
-    FEWER-NODES       the profile and the StatefulSet have different numbers of brokers
-    USERNAME          the first user in the profile differs from the installed one
-    LOCKED            another mqctl process is changing this release
-    HELM-PENDING      another helm process works on this release, or was interrupted
-    RECORD-API        the Helm release record uses a removed Kubernetes API
-    HELM-PASSWORDS    the chart does not find the existing password or Erlang cookie
-    OWNERSHIP         an object of the chart exists already, but does not belong to this Helm release
-    OPERATOR          the RabbitMQ Cluster Operator is missing, paused, or does not apply a change
-    NOT-READY         the brokers were not ready in time
-    IMG               the image cannot be pulled
-    UNSCHEDULABLE     the scheduler finds no node for a pod
-    ADMISSION         a quota or a policy of the cluster rejects an object
-    NAMESPACE         the namespace is being deleted
-    RIGHTS            you lack a permission in the cluster
-    UNREACHABLE       the API server of the cluster does not answer
-    CONTEXT           the kube context differs from the profile, or does not exist
-    CONSENT           a change needs confirmation, and mqctl runs non-interactively
-    BOOT-MNESIA       brokers wait for each other, or for a broker that does not start
-    KHEPRI-LEADER     too few members run to elect a leader
-    COOKIE            a broker has a different Erlang cookie, or cannot read it
-    CRED-PVC          the brokers reject the password of the profile
-    SPLIT             one Service leads to several clusters, or members do not see each other
-    EMPTY-BROKER      a broker with a blank volume accepts clients, but is not in the cluster
-    METADATA-LOST     a failed upgrade to 4.3 removed the metadata from running brokers
-    INCONSISTENT      a broker was reset or replaced, but another one still lists it as a member
-    FORCEBOOT-ON      a forced boot is enabled
-    PROBE-KILL        a probe kills the broker before it has booted
-    UPGRADE-LOCK      the lock file of an interrupted schema upgrade prevents each start
-    DAMAGED-DATA      a damaged file on the volume of a broker prevents each start
-    DEPRECATED        the RabbitMQ version denies a feature that is in use
-    CLIENT-REFUSED    a running broker closes connections or channels of clients
-    BROKER-WARNING    a running broker has logged a known problem
-    PVC-PENDING       a claim gets no volume
-    DNS               a broker cannot resolve the name of another broker
-    QQ-LEADERLESS     quorum queues or streams have no leader
-    QQ-MEMBERS        quorum queues or streams have too few running members
-    STOPPED-Q         classic queues or virtual hosts do not run
-    MEM               too little memory: an alarm is active, or a broker was killed
-    CLI-HUNG          commands hang in the container of a broker and use its memory
-    DISK-ALARM        free disk space is low: publishers are blocked, or a broker cannot boot
-    EPHEMERAL         the data is lost when a pod is deleted
-    TWO-NODES         the number of brokers is even
-    RETENTION         Kubernetes deletes the volumes automatically
-    GRACE             a broker has too little time to stop
-    PDB-DRAIN         draining nodes stops several brokers at once, or never finishes
-    TERMINATING       a deletion does not finish, or will delete a volume
-    CONF-NOT-ROLLED   pods run without the latest change
-    DIST-OPEN         internal ports of the brokers are open to clients outside
-    CERTIFICATE       the TLS certificate is missing, expires, has the wrong names or no chain
-    GENERATED         the chart generates new certificates or passwords at each rendering
-    NOT-INSTALLED     the StatefulSet does not exist
-    SCALED-TO-ZERO    the cluster was stopped on purpose
-    RECOVERY          a recovery was interrupted
-    MIGRATION         the old release of a migration still has messages or clients
+    CRED-MISMATCH        profile, Secret and broker have different Erlang cookies or passwords
+    CRED-UNKNOWN         the password or Erlang cookie for existing volumes was not found
+    VERSION-STEP         the existing volumes do not allow this change of the RabbitMQ version
+    IMMUTABLE            the change affects an immutable field of the StatefulSet
+    NOT-WHOLE            a broker is missing or has an alarm, so mqctl does not restart others
+    UNFINISHED           an operation was interrupted and is half done
+    STORAGE-CLASS        the cluster has no StorageClass of this name
+    VOLUMES              the existing volumes differ from the profile in size or class
+    RELEASE-TAKEN        a Helm release of this name exists, but uses another chart
+    FEWER-NODES          the profile and the StatefulSet have different numbers of brokers
+    USERNAME             the first user in the profile differs from the installed one
+    LOCKED               another mqctl process is changing this release
+    HELM-PENDING         another helm process works on this release, or was interrupted
+    RECORD-API           the Helm release record uses a removed Kubernetes API
+    HELM-PASSWORDS       the chart does not find the existing password or Erlang cookie
+    OWNERSHIP            an object of the chart exists already, but does not belong to this Helm release
+    OPERATOR             the RabbitMQ Cluster Operator is missing, paused, or does not apply a change
+    NOT-READY            the brokers were not ready in time
+    IMG                  the image cannot be pulled
+    UNSCHEDULABLE        the scheduler finds no node for a pod
+    ADMISSION            a quota or a policy of the cluster rejects an object
+    NAMESPACE            the namespace is being deleted
+    RIGHTS               you lack a permission in the cluster
+    UNREACHABLE          the API server of the cluster does not answer
+    CONTEXT              the kube context differs from the profile, or does not exist
+    CONSENT              a change needs confirmation, and mqctl runs non-interactively
+    BOOT-MNESIA          brokers wait for each other, or for a broker that does not start
+    KHEPRI-LEADER        too few members run to elect a leader
+    COOKIE               a broker has a different Erlang cookie, or cannot read it
+    CRED-PVC             the brokers reject the password of the profile
+    SPLIT                one Service leads to several clusters
+    PARTITION            the network separates the brokers of one cluster
+    NODE-LOST            the node of a broker does not answer, or is gone
+    FROZEN               a broker in a ready pod does not answer
+    MAINTENANCE          a broker is in maintenance mode
+    LISTENER             a broker runs, but a port for clients is closed
+    NO-ENDPOINTS         the Service leads clients to no broker
+    METADATA-STORE       Khepri lacks its leader or a member, although the brokers run
+    STREAM-COORDINATOR   the stream coordinator lacks its leader or a member
+    VOLUME-REPLACED      a volume is younger than its cluster
+    OTHER-DATA           a volume has the data of another node name
+    EMPTY-BROKER         a broker with a blank volume accepts clients, but is not in the cluster
+    METADATA-LOST        a failed upgrade to 4.3 removed the metadata from running brokers
+    INCONSISTENT         a broker was reset or replaced, but another one still lists it as a member
+    FORCEBOOT-ON         a forced boot is enabled
+    PROBE-KILL           a probe kills the broker before it has booted
+    UPGRADE-LOCK         the lock file of an interrupted schema upgrade prevents each start
+    DAMAGED-DATA         a damaged file on the volume of a broker prevents each start
+    DEPRECATED           the RabbitMQ version denies a feature that is in use
+    CLIENT-REFUSED       a running broker closes connections or channels of clients
+    BROKER-WARNING       a running broker has logged a known problem
+    PVC-PENDING          a claim gets no volume
+    DNS                  a broker cannot resolve the name of another broker
+    QQ-LEADERLESS        quorum queues or streams have no leader
+    QQ-MEMBERS           quorum queues or streams have too few running members
+    STOPPED-Q            classic queues or virtual hosts do not run
+    MEM                  too little memory: an alarm is active, or a broker was killed
+    CLI-HUNG             commands hang in the container of a broker and use its memory
+    DISK-ALARM           free disk space is low: publishers are blocked, or a broker cannot boot
+    EPHEMERAL            the data is lost when a pod is deleted
+    TWO-NODES            the number of brokers is even
+    RETENTION            Kubernetes deletes the volumes automatically
+    GRACE                a broker has too little time to stop
+    PDB-DRAIN            draining nodes stops several brokers at once, or never finishes
+    TERMINATING          a deletion does not finish, or will delete a volume
+    CONF-NOT-ROLLED      pods run without the latest change
+    DIST-OPEN            internal ports of the brokers are open to clients outside
+    CERTIFICATE          the TLS certificate is missing, expires, has the wrong names or no chain
+    GENERATED            the chart generates new certificates or passwords at each rendering
+    NOT-INSTALLED        the StatefulSet does not exist
+    SCALED-TO-ZERO       the cluster was stopped on purpose
+    RECOVERY             a recovery was interrupted
+    MIGRATION            the old release of a migration still has messages or clients
     ");
 }
 

@@ -124,8 +124,9 @@ fn first_install_uses_existing_secrets() {
     11. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
     12. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
     13. reads kubectl --context test --namespace rabbitmq exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
-    14. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq service/prodmq service/prodmq-headless service/prodmq-external pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
-    15. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    14. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json service/prodmq pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    15. reads kubectl --context test --namespace rabbitmq get --ignore-not-found --output json statefulset/prodmq service/prodmq service/prodmq-headless service/prodmq-external pod/prodmq-0 pod/prodmq-1 pod/prodmq-2 persistentvolumeclaim/data-prodmq-0 persistentvolumeclaim/data-prodmq-1 persistentvolumeclaim/data-prodmq-2
+    16. CHANGES kubectl --context test --namespace rabbitmq delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < {
       <   "apiVersion": "v1",
       <   "kind": "DeleteOptions",
@@ -380,6 +381,7 @@ fn checks_brokers_after_the_pods_are_ready() {
        0.0s helm release installed
        0.0s (3 brokers become ready)
     error: install: login as user: `prodmq-2` uses another Erlang cookie
+    hint: mqctl doctor prodmq
     see: mqctl explain CRED-MISMATCH
     steps not run: compare with profile
     ");

@@ -272,8 +272,10 @@ fn recreates_a_missing_service() {
     let world = installed();
     world.remove("cluster/service.prodmq");
     assert_snapshot!(told(&world), @"
-    status [exit 0]
+    status [exit 1]
       drift         Service prodmq is missing: mqctl upgrade prodmq
+      problem       Service prodmq leads clients to no broker
+      next: mqctl doctor prodmq
     json: objects service: - / -
     plan [exit 0]
     json: objects service: - / -

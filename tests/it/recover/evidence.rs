@@ -236,14 +236,18 @@ fn reports_a_healthy_cluster_in_one_line() {
     assert_snapshot!(abbreviate(&run), @"
     $ mqctl recover prodmq --evidence-only --yes   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy · all 3 brokers run
-    1. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
+    1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
+    2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
+    3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
-    2. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 50 sh -s
+    4. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
+    5. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
-    3. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s
+    6. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
+    7. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
-    4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
-    5. reads kubectl TARGET logs --selector 'app.kubernetes.io/instance=prodmq,app.kubernetes.io/name=rabbitmq' --container rabbitmq --prefix --ignore-errors --tail 400
+    8. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    9. reads kubectl TARGET logs --selector 'app.kubernetes.io/instance=prodmq,app.kubernetes.io/name=rabbitmq' --container rabbitmq --prefix --ignore-errors --tail 400
     ");
 }
 

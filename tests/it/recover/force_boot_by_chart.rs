@@ -106,6 +106,7 @@ fn resets_the_force_boot_value_of_the_chart() {
       2   force boot of prodmq-2, then the others              what only other brokers knew       about 330 s
       -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
       -   forget              refused: no volume is lost
+      -   replace             refused: prodmq-0 does not run, and all other brokers must
       -   khepri-standalone   refused: the metadata is in Mnesia
       -   repair              refused: no broker runs without its metadata
 

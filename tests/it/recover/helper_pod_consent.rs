@@ -39,6 +39,8 @@ fn helper_pods_need_consent() {
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
     $ mqctl recover prodmq --strategy auto   [exit 64]
+    problem: no broker serves clients: prodmq-0 waits for prodmq-1, prodmq-2, which Kubernetes creates only when prodmq-0 is ready
+
     test / rabbitmq / prodmq     read the volumes of prodmq-1, prodmq-2 through helper pods
 
       1  changes   create 2 helper pods  deleted afterwards; no data is changed

@@ -115,6 +115,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
       1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
       -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
       -   forget              refused: no volume is lost
+      -   replace             refused: name the broker whose data is given up with --broker
       -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --broker
       -   khepri-standalone   refused: the metadata is in Mnesia
       -   repair              refused: no broker runs without its metadata
@@ -159,6 +160,7 @@ fn recreates_an_ordered_statefulset_as_parallel() {
       1   start all together   loses nothing   about 30 s   recommended
       -   newest-first        refused: no broker is known to have stopped earlier
       -   forget              refused: no volume is lost
+      -   replace             refused: name the broker whose data is given up with --broker
       -   force-boot          refused: starting all together loses nothing: use `together`
       -   khepri-standalone   refused: the metadata is in Mnesia
       -   repair              refused: no broker runs without its metadata
@@ -190,6 +192,7 @@ fn resolves_a_khepri_deadlock() {
       1   start all together   loses nothing   about 30 s   recommended
       -   newest-first        refused: on Khepri the order does not matter
       -   forget              refused: on Khepri a blank member rejoins by itself
+      -   replace             refused: name the broker whose data is given up with --broker
       -   force-boot          refused: on Khepri a force boot has no effect: use `together`
       -   khepri-standalone   refused: a majority of volumes is left and boots by itself: use `together`
       -   repair              refused: no broker runs without its metadata
@@ -218,7 +221,14 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
     let run = world.run(&AUTO).assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
-    (the strategies if prodmq-1 and prodmq-2 tie)
+    recovery strategies
+      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
+      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
+      -   forget              refused: no volume is lost
+      -   replace             refused: name the broker whose data is given up with --broker
+      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --broker
+      -   khepri-standalone   refused: the metadata is in Mnesia
+      -   repair              refused: no broker runs without its metadata
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
@@ -264,12 +274,13 @@ fn forgets_a_lost_member_only_after_typed_consent() {
       1   start prodmq-2, forget prodmq-1, then let it rejoin   classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
       -   together            refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
       -   newest-first        refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
+      -   replace             refused: name the broker whose data is given up with --broker
       -   force-boot          refused: the lost member must be forgotten first: use `forget`
       -   khepri-standalone   refused: the metadata is in Mnesia
       -   repair              refused: no broker runs without its metadata
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 7 to change, 1 to destroy
+    test/rabbitmq/prodmq: recover: 8 to change, 1 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
     error: this deletes data and needs confirmation, but mqctl runs non-interactively; nothing was changed
     hint: check the plan with --dry-run, then confirm with --confirm prodmq
@@ -285,11 +296,12 @@ fn forgets_a_lost_member_only_after_typed_consent() {
       1   start prodmq-2, forget prodmq-1, then let it rejoin   classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
       -   together            refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
       -   newest-first        refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
+      -   replace             refused: name the broker whose data is given up with --broker
       -   force-boot          refused: the lost member must be forgotten first: use `forget`
       -   khepri-standalone   refused: the metadata is in Mnesia
       -   repair              refused: no broker runs without its metadata
 
-    test/rabbitmq/prodmq: recover: 7 to change, 1 to destroy
+    test/rabbitmq/prodmq: recover: 8 to change, 1 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back
@@ -304,6 +316,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
        0.0s the start gate is open
        0.0s (3 brokers become ready)
        0.0s quorum queues have prodmq-1 again
+       0.0s members restored
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked
@@ -376,11 +389,12 @@ fn starts_the_only_khepri_volume_alone() {
       -   together       refused: no majority of volumes is left: blank brokers would form a new, empty cluster
       -   newest-first   refused: on Khepri the order does not matter
       -   forget         refused: on Khepri a blank member rejoins by itself
+      -   replace        refused: name the broker whose data is given up with --broker
       -   force-boot     refused: on Khepri a force boot has no effect: use `khepri-standalone`
       -   repair         refused: no broker runs without its metadata
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
-    test/rabbitmq/prodmq: recover: 7 to change, 3 to destroy
+    test/rabbitmq/prodmq: recover: 8 to change, 3 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s progress saved in ConfigMap prodmq-mqctl-evidence
        0.0s prodmq-0, prodmq-1 held back
@@ -395,6 +409,7 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s quorum queues have prodmq-1 again
        0.0s streams have their members again
        0.0s streams have kept their messages
+       0.0s members restored
        0.0s all brokers agree, logged in as user
        0.0s 37 queues, each with a leader, 1204 messages
        0.0s all queues checked

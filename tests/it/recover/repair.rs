@@ -67,6 +67,7 @@ fn starts_all_brokers_with_khepri() {
       -   together            refused: would make the damage worse: use `repair`
       -   newest-first        refused: would make the damage worse: use `repair`
       -   forget              refused: would make the damage worse: use `repair`
+      -   replace             refused: would make the damage worse: use `repair`
       -   force-boot          refused: would make the damage worse: use `repair`
       -   khepri-standalone   refused: would make the damage worse: use `repair`
 
@@ -147,6 +148,7 @@ fn shows_the_lost_data_and_its_location() {
       -   together            refused: would make the damage worse: use `repair`
       -   newest-first        refused: would make the damage worse: use `repair`
       -   forget              refused: would make the damage worse: use `repair`
+      -   replace             refused: would make the damage worse: use `repair`
       -   force-boot          refused: would make the damage worse: use `repair`
       -   khepri-standalone   refused: would make the damage worse: use `repair`
     ");
@@ -188,6 +190,7 @@ fn keeps_a_broker_without_khepri_files() {
       -   together            refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
       -   newest-first        refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
       -   forget              refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
+      -   replace             refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
       -   force-boot          refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
       -   khepri-standalone   refused: would make the damage worse, and `repair` is not possible: prodmq-2 has no Khepri files and may still start
       -   repair              refused: prodmq-2 has no Khepri files and may still start

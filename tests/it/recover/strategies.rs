@@ -99,6 +99,7 @@ fn recommends_a_strategy_for_a_tie() {
        together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
     -> newest-first      start rmq-1 and rmq-2 first, then the others: loses nothing that rmq-1 knew
        forget            refused: no volume is lost
+       replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --broker
        khepri-standalone refused: the metadata is in Mnesia
        repair            refused: no broker runs without its metadata
@@ -112,6 +113,7 @@ fn accepts_a_named_broker() {
        together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
     -> newest-first      start rmq-2 and rmq-1 first, then the others: loses nothing that rmq-2 knew
        forget            refused: no volume is lost
+       replace           refused: rmq-0 does not run, and all other brokers must
        force-boot        force boot of rmq-2, then the others: what only other brokers knew
        khepri-standalone refused: the metadata is in Mnesia
        repair            refused: no broker runs without its metadata
@@ -120,6 +122,7 @@ fn accepts_a_named_broker() {
     together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
     newest-first      refused: rmq-0 stopped before rmq-1, rmq-2
     forget            refused: no volume is lost
+    replace           refused: rmq-1 does not run, and all other brokers must
     force-boot        force boot of rmq-0, then the others: queues and users declared after rmq-0 stopped, with their messages
     khepri-standalone refused: the metadata is in Mnesia
     repair            refused: no broker runs without its metadata
@@ -140,6 +143,7 @@ fn handles_one_lost_volume() {
        together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
        newest-first      refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
     -> forget            start rmq-2, forget rmq-1, then let it rejoin: classic queues of rmq-1 with their messages
+       replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: the lost member must be forgotten first: use `forget`
        khepri-standalone refused: the metadata is in Mnesia
        repair            refused: no broker runs without its metadata
@@ -150,6 +154,7 @@ fn handles_one_lost_volume() {
     -> together          start rmq-0 and rmq-2 together, then the others: classic queues of rmq-1 come back empty
        newest-first      refused: on Khepri the order does not matter
        forget            refused: on Khepri a blank member rejoins by itself
+       replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: on Khepri a force boot has no effect: use `together`
        khepri-standalone refused: a majority of volumes is left and boots by itself: use `together`
        repair            refused: no broker runs without its metadata
@@ -164,6 +169,7 @@ fn handles_the_loss_of_the_newest_volume() {
        together          refused: the volume of rmq-2 is blank: it would start as a separate, empty broker
        newest-first      refused: the volume of rmq-2 is blank: it would start as a separate, empty broker
     -> forget            start rmq-1, forget rmq-2, then let it rejoin: classic queues of rmq-2 with their messages; and what only they knew
+       replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: the lost member must be forgotten first: use `forget`
        khepri-standalone refused: the metadata is in Mnesia
        repair            refused: no broker runs without its metadata
@@ -178,6 +184,7 @@ fn handles_a_lost_khepri_majority() {
        together          refused: no majority of volumes is left: blank brokers would form a new, empty cluster
        newest-first      refused: on Khepri the order does not matter
        forget            refused: on Khepri a blank member rejoins by itself
+       replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: on Khepri a force boot has no effect: use `khepri-standalone`
     -> khepri-standalone continue with rmq-2 alone, then let rmq-0 and rmq-1 rejoin: classic queues of rmq-0, rmq-1 come back empty; what only they knew is lost
        repair            refused: no broker runs without its metadata
@@ -192,6 +199,7 @@ fn handles_an_unread_broker_that_may_be_the_newest() {
     together          refused: loads the copy of rmq-0: queues and users declared after it stopped would be lost
     newest-first      refused: rmq-2 may be the newest and could not be read
     forget            refused: no volume is lost
+    replace           refused: name the broker whose data is given up with --broker
     force-boot        refused: rmq-1 and rmq-2 tie: use `newest-first`, or name one with --broker
     khepri-standalone refused: the metadata is in Mnesia
     repair            refused: no broker runs without its metadata
@@ -226,6 +234,7 @@ fn handles_an_empty_broker_that_started_alone() {
        together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
        newest-first      refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
     -> forget            start rmq-0 and rmq-2, forget rmq-1, then let it rejoin: classic queues of rmq-1 with their messages
+       replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
        khepri-standalone refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
        repair            refused: no broker runs without its metadata
@@ -242,6 +251,7 @@ fn recommends_joining_the_running_brokers() {
     -> together          start all together: loses nothing
        newest-first      refused: not needed: the stopped brokers copy their data from rmq-0
        forget            refused: no volume is lost
+       replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: not needed: the stopped brokers copy their data from rmq-0
        khepri-standalone refused: not needed: the stopped brokers copy their data from rmq-0
        repair            refused: no broker runs without its metadata
@@ -370,6 +380,7 @@ fn recommends_only_the_repair_after_a_failed_upgrade_to_4_3() {
        together          refused: would make the damage worse: use `repair`
        newest-first      refused: would make the damage worse: use `repair`
        forget            refused: would make the damage worse: use `repair`
+       replace           refused: would make the damage worse: use `repair`
        force-boot        refused: would make the damage worse: use `repair`
        khepri-standalone refused: would make the damage worse: use `repair`
     -> repair            boot all brokers on Khepri, which has the metadata now: loses nothing

@@ -204,6 +204,8 @@ fn counts_only_completed_checks() {
           see:   mqctl explain SCALED-TO-ZERO
     deletion               √ N checks
     not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access (the cluster is stopped: zero replicas)
+    in progress: prodmq-0, prodmq-1, prodmq-2 are not ready
+    next: mqctl doctor prodmq --wait --timeout 2m   # shows whether the brokers come up
     ");
     let missing = World::with_secrets().run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(

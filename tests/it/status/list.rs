@@ -46,13 +46,12 @@ fn lists_all_releases_with_three_reads() {
     assert_snapshot!(run.output(), @"
     $ mqctl list   [exit 0]
     test / all namespaces
-    namespace   release   chart             version   ready     managed
-    rabbitmq    prodmq    rabbitmq-16.0.1   4.3.6     2/3       yes
-    shop        prodmq    rabbitmq-16.0.1   4.0.5     2/3       after import
-    team        bus       rabbitmq-16.0.1   ?         2/3       no: not adopted
-    team        plain     -                 ?         stopped   no: not Helm
+    namespace   release   chart             version   ready     health      managed
+    rabbitmq    prodmq    rabbitmq-16.0.1   4.3.6     2/3       unhealthy   yes
+    shop        prodmq    rabbitmq-16.0.1   4.0.5     2/3       -           after import
+    team        bus       rabbitmq-16.0.1   ?         2/3       -           no: not adopted
+    team        plain     -                 ?         stopped   -           no: not Helm
 
-    `ready` counts ready pods. It does not show alarms or a split cluster.
     next: mqctl doctor prodmq
     next: mqctl init shop-prodmq --from-release prodmq -n shop
     ");
@@ -82,12 +81,11 @@ fn lists_releases_without_a_stateful_set() {
     assert_snapshot!(world.run(&["list"]).output(), @"
     $ mqctl list   [exit 0]
     test / all namespaces
-    namespace   release   chart             version   ready            managed
-    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              after import
-    rabbitmq    prodmq    -                 ?         no StatefulSet   yes
-    shop        deleted   -                 ?         volumes only     no: no profile
+    namespace   release   chart             version   ready            health   managed
+    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              -        after import
+    rabbitmq    prodmq    -                 ?         no StatefulSet   -        yes
+    shop        deleted   -                 ?         volumes only     -        no: no profile
 
-    `ready` counts ready pods. It does not show alarms or a split cluster.
     next: mqctl init bus --from-release bus -n shop
     next: mqctl status prodmq
     ");
@@ -142,7 +140,8 @@ fn lists_one_namespace_as_json() {
           "readyPods": 2,
           "release": "prodmq",
           "replicas": 3,
-          "state": "installed"
+          "state": "installed",
+          "verdict": "unhealthy"
         }
       ],
       "restricted": false

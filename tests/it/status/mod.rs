@@ -102,6 +102,7 @@ fn prints_the_status_as_json() {
         }
       ],
       "outdatedRecord": [],
+      "problems": [],
       "queueStates": null,
       "queues": 35,
       "rebuildInterrupted": false,
@@ -208,7 +209,7 @@ fn reports_an_alarm_as_degraded() {
       messages      1212   ready 1200   unacked 12
       credentials   profile, Secret and broker agree
       last backup   none: mqctl definitions export prodmq
-      alarm         memory alarm on prodmq-1: publishers are blocked
+      problem       memory alarm on prodmq-1: publishers are blocked
       next: mqctl doctor prodmq
     ");
 }
