@@ -26,7 +26,7 @@ repair("hints", Folder) ->
 repair("member-list", Folder) ->
     %% RabbitMQ writes both lists again from Mnesia's schema, but only if both are missing.
     Lists = files("{cluster_nodes.config,nodes_running_at_shutdown}", Folder),
-    IsIntact = length(Lists) =:= 2 andalso lists:all(fun has_one_term/1, Lists),
+    IsIntact = length([ File || File <- Lists, has_one_term(File) ]) =:= 2,
     [ set_aside(File, Folder) || File <- Lists, not IsIntact ];
 repair("feature-flags", Folder) ->
     File = Folder ++ "-feature_flags",

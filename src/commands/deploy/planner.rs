@@ -386,7 +386,11 @@ fn masked_removal(change: &ReleaseChange<'_>) -> Option<Text> {
 /// template. The controller may replace one of them first. Then its successor is deleted, which has
 /// only just started.
 fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
-    let stuck = change.state.pods.iter().filter(|pod| pod.needs_recreation());
+    let stuck = change
+        .state
+        .pods
+        .iter()
+        .filter(|pod| pod.needs_recreation() || (change.restarts() && pod.fails_to_start()));
     let pods: Vec<String> = stuck.map(|pod| pod.name.clone()).collect();
     if pods.is_empty() || distribution::needs_shutdown(change) {
         return None;

@@ -352,7 +352,7 @@ fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
     // before it is ready.
     let lacks_pods = state.pods.len() < size;
     // If pods cannot run as they are, the change is what repairs them.
-    let has_stuck_pods = state.pods.iter().any(BrokerPod::needs_recreation);
+    let has_stuck_pods = state.pods.iter().any(BrokerPod::fails_to_start);
     if !change.restarts() || lacks_pods || has_stuck_pods {
         return None;
     }

@@ -264,7 +264,10 @@ impl<'a> Diagnosis<'a> {
         }
 
         // An unhealthy release always has a line that says why.
+        let is_stopped =
+            self.groups.iter().any(|group| group.finding.code == ErrorCode::ScaledToZero);
         if notes.is_empty()
+            && !is_stopped
             && self.verdict == Verdict::Unhealthy
             && self.count_of(Severity::Error) == 0
         {

@@ -101,8 +101,13 @@ impl Explanation {
             None => character_codes::decoded_lines(input).collect(),
         };
 
-        let text = format!("{}\n{input}", decoded.join("\n"));
-        let failures: Vec<Finding> = known_failures::find(&text).iter().map(Finding::new).collect();
+        let mut found = known_failures::find(&decoded.join("\n"));
+        for in_input in known_failures::find(input) {
+            if !found.iter().any(|known| std::ptr::eq(known.message, in_input.message)) {
+                found.push(in_input);
+            }
+        }
+        let failures: Vec<Finding> = found.iter().map(Finding::new).collect();
 
         Self {
             unknown: failures

@@ -12,7 +12,7 @@ use crate::release::observe::require_readable;
 use crate::release::state::ClusterState;
 use crate::release::verdict::FailedRead;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
-use crate::system::secret::SecretStore;
+use crate::system::secret::{SecretKind, SecretStore};
 
 /// The release to examine.
 pub(crate) struct HealthQuery<'a> {
@@ -89,7 +89,10 @@ impl HealthQuery<'_> {
                     let lacks_queues = answer.queue_report.as_ref().is_some_and(|report| {
                         report.impaired.as_ref().is_none_or(|queues| !queues.silent.is_empty())
                     });
-                    if !answer.is_whole() || lacks_queues {
+                    let lacks_login = secrets.get(SecretKind::Password).is_some()
+                        && answer.login.is_none()
+                        && answer.external_login().is_none();
+                    if !answer.is_whole() || lacks_queues || lacks_login {
                         failed.push(FailedRead::new(read, "the broker's answer is incomplete"));
                     }
                     answers.push((pod.as_str(), answer));

@@ -32,7 +32,9 @@ pub(crate) fn find(
     let replies = tools.run_all(&calls, &SecretStore::default());
     let silent = awaited.into_iter().zip(replies);
     silent
-        .filter(|(_, reply)| reply.as_ref().is_ok_and(is_silent))
+        .filter(|(_, reply)| {
+            reply.as_ref().is_ok_and(|reply| reply.timed_out || is_unreachable(reply))
+        })
         .map(|(index, _)| index)
         .collect()
 }
@@ -59,7 +61,11 @@ pub(crate) fn mark(pods: &mut [BrokerPod], names: &[String], replies: &[CommandO
     }
 }
 
-/// A broker that hangs is different: the time limit inside its container ends the call first.
+/// A call that only ran into its time limit proves nothing: a broker may hang on a sound node.
 fn is_silent(reply: &CommandOutput) -> bool {
-    reply.timed_out || reply.stderr.contains("error dialing backend")
+    reply.is_given_up() || is_unreachable(reply)
+}
+
+fn is_unreachable(reply: &CommandOutput) -> bool {
+    reply.stderr.contains("error dialing backend")
 }

@@ -8,6 +8,7 @@ use crate::error::Failure;
 use crate::kube::objects;
 use crate::kube::objects::pod::{self, ContainerState, ContainerStatus, PodStatus, StateDetails};
 use crate::rabbitmq::BootPhase;
+use crate::system::timestamp::Timestamp;
 
 /// The reasons for which a container waits if its image cannot be pulled.
 const IMAGE_ERRORS: [&str; 5] = [
@@ -128,6 +129,22 @@ impl BrokerPod {
             }
             _ => self.state.needs_recreation(),
         }
+    }
+
+    /// Whether the broker is stuck, or boots again after a start that failed. Between two back-offs,
+    /// a broker that cannot start looks like one that boots.
+    pub fn fails_to_start(&self) -> bool {
+        /// Seconds. A broker that waits for its peers gives up much later.
+        const SHORT_RUN: i64 = 120;
+
+        let statuses = &self.object.status.container_statuses;
+        let mut ends = statuses.iter().filter_map(ContainerStatus::last_termination);
+        let has_ended_early = ends.any(|end| {
+            let time = |text: &Option<String>| Timestamp::read(text.as_deref()?);
+            let run = time(&end.started_at).zip(time(&end.finished_at));
+            end.exit_code != 0 && run.is_some_and(|(start, end)| end.0 - start.0 < SHORT_RUN)
+        });
+        self.needs_recreation() || (matches!(self.state, PodState::Booting(_)) && has_ended_early)
     }
 
     /// Whether the pod waits for the node of its local volume, and that node is deleted or does not

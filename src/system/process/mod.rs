@@ -149,9 +149,16 @@ pub struct CommandOutput {
     pub timed_out: bool,
 }
 
+const GIVEN_UP: &str = "mqctl has stopped waiting";
+
 impl CommandOutput {
     fn timed_out() -> Self {
         Self { code: None, stdout: Zeroizing::default(), stderr: String::new(), timed_out: true }
+    }
+
+    /// Whether the caller of `run_all_watching` ended the call before its time limit.
+    pub(crate) fn is_given_up(&self) -> bool {
+        self.timed_out && self.stderr == GIVEN_UP
     }
 
     pub fn success(&self) -> bool {
@@ -324,7 +331,8 @@ impl CommandRunner {
             // mqctl does not wait for the end of the output: a process that the child process
             // started may keep the pipe open.
             child.kill().ok();
-            CommandOutput::timed_out()
+            let reason = if is_given_up.load(Ordering::SeqCst) { GIVEN_UP } else { "" };
+            CommandOutput { stderr: reason.to_owned(), ..CommandOutput::timed_out() }
         };
 
         let reply = require_started(&call.program, reply)?;

@@ -46,7 +46,6 @@ fn names_the_failure_within_a_list_of_several_lines() {
     assert_snapshot!(explain_piped(&log, &["explain"]).assert_exit(0).stdout, @r#"
     as text: 2026-03-02 08:00:01.2+00:00 [error] <0.1.0> {error,"queue b1: cluster_not_formed"}
     QQ-LEADERLESS  a new quorum queue does not reach a majority of its brokers
-      {error,"queue b1: cluster_not_formed"} {error,[113,117,101,117,101,32,98,49,58,32,99,108,117,115,116,101,114,95,110,111,116,95,102,111,114,109,101,100]}
       fix:   mqctl doctor NAME
       risk:  none
     see: mqctl explain QQ-LEADERLESS

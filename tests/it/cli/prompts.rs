@@ -141,7 +141,8 @@ fn ctrl_c_while_waiting_reports_completed_steps() {
     session.send_control('c').unwrap();
     let (words, code) = to_the_end(session);
     assert_eq!((code, changes(&world)), (130, 2), "{words}");
-    assert!(!world.path("cluster/lease.prodmq-mqctl").exists(), "it is given back: {words}");
+    let status = world.run(&["status", "prodmq", "-o", "json"]).json();
+    assert_eq!(status["unfinished"]["finish"], "mqctl install prodmq", "{words}");
     for said in [
         "3 brokers booted: interrupted",
         "hint: run the same command again",

@@ -138,7 +138,7 @@ fn does_not_report_silent_brokers_as_healthy() {
     PODS.iter().for_each(|pod| world.remove(&format!("cluster/answer.{pod}")));
     let run = world.run(&["upgrade", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(75);
     run.assert_unchanged();
-    assert!(run.stderr.contains("login as user: `prodmq-0` did not answer: "), "{run}");
+    assert!(run.stderr.contains("the health is unknown: `kubectl exec prodmq-0`"), "{run}");
     let plan = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
     assert!(plan.contains("login as user") && !plan.contains("nothing to change"), "{plan}");
 }

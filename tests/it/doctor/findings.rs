@@ -308,7 +308,7 @@ const TROUBLE: [(&str, &str, Change, &[ErrorCode]); 32] = [
                 s.probes[n] = answer;
             }
         },
-        &[ErrorCode::Split],
+        &[ErrorCode::Partition],
     ),
     (
         "killed for want of memory",

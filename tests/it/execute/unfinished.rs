@@ -95,7 +95,13 @@ fn assert_whole(world: &World, story: &str) {
             report["state"] == "stopped" || report["state"] == "not installed",
             "{story}\n{report:#}"
         );
-        let started = run(world, next);
+        let mut started = run(world, next);
+        // A purge within a rotation leaves a secrets file whose password is retired.
+        if started.stderr.contains("hint: set it aside, so that mqctl generates new secrets") {
+            world.remove(SECRETS_FILE);
+            world.remove("cluster/runs-with");
+            started = run(world, next);
+        }
         assert_eq!(started.code, Some(0), "{story}\n{}", started.output());
         report = status(world);
     }
@@ -163,6 +169,11 @@ fn assert_other_commands(killed: &World, line: &str, number: usize) {
         let world = killed.copy();
         let ran = run(&world, other);
         let story = format!("`{line}` was killed in state {number}\n{}", ran.output());
+
+        // `unlock` removes any record, and names the command that starts the brokers again.
+        if ran.stdout.starts_with("unlocked.") && ran.stdout.contains("mqctl install prodmq") {
+            run(&world, "install prodmq").assert_exit(0);
+        }
 
         if ran.code != Some(0) {
             ran.assert_unchanged();

@@ -102,9 +102,11 @@ pub fn broker_credentials(cookie: Option<&str>, password: &str, started_with: &s
 /// result of the login.
 pub fn broker_status(pod: &str) -> Value {
     let node = |pod: &str| format!("rabbit@{pod}.prodmq-headless.rabbitmq.svc.cluster.local");
+    let (set, _) = pod.rsplit_once('-').unwrap();
+    let members = [0, 1, 2].map(|ordinal| node(&format!("{set}-{ordinal}")));
     json!({
         "node": node(pod), "running": true, "version": "4.3.6", "khepri": true,
-        "members": PODS.map(node), "up": PODS.map(node), "alarms": [],
+        "members": members, "up": members, "alarms": [],
         "memory": 310 << 20, "memoryLimit": 1_u64 << 30, "diskFree": 6_600_000_000_u64, "uptime": 187_440,
         "queues": 35, "leaders": 12, "ready": 400, "unacked": 4, "cookie": "COOKIE", "login": "LOGIN",
         "transient": [],

@@ -221,14 +221,7 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
     let run = world.run(&AUTO).assert_exit(0);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
-    recovery strategies
-      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   replace             refused: name the broker whose data is given up with --broker
-      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --broker
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+    (the strategies if prodmq-1 and prodmq-2 tie)
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy

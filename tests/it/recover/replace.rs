@@ -4,7 +4,6 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use super::queues::recorded;
-use super::resume::nothing_is_left;
 use crate::doctor::probed;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
@@ -69,7 +68,11 @@ fn can_be_finished_or_abandoned_after_each_kill() {
             world.run(&[&REPLACE[..2], way_out, &CONFIRM].concat()).assert_exit(0);
 
             assert!(world.path("cluster/statefulset.prodmq").exists());
-            nothing_is_left(&world);
+            let status = world.run(&["status", "prodmq", "-o", "json"]).json();
+            assert_eq!(
+                (&status["unfinished"], &status["verdict"]),
+                (&Value::Null, &json!("healthy"))
+            );
         }
     });
 }

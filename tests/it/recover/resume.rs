@@ -196,14 +196,7 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
     prodmq is back.   mqctl status prodmq
     copies of the old folders are on the volumes; if no data is missing, delete them in each pod:
         kubectl TARGET exec prodmq-0 --container rabbitmq -- sh -c 'rm -r /var/lib/rabbitmq/mnesia/mqctl-copy-of-*'
-    recovery strategies
-      1   start prodmq-2 and prodmq-1 first, then the others   loses nothing that prodmq-2 knew   about 60 s   recommended
-      2   force boot of prodmq-2, then the others              what only other brokers knew       about 60 s
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   replace             refused: prodmq-0 does not run, and all other brokers must
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+    (the strategies if prodmq-1 and prodmq-2 tie, with --broker prodmq-2)
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy

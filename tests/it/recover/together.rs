@@ -12,6 +12,18 @@ use crate::recover::prompts::{majority_lost, one_volume_lost};
 use crate::recover::{AUTO, blank, khepri, stateful_set, trap};
 use stand_in::Call;
 
+/// The waits and the last check find all pods ready, also those that the recovery has not touched.
+fn come_up(world: &World) {
+    let mut set = stateful_set("Parallel", true);
+    set["status"]["readyReplicas"] = json!(3);
+    world.object("statefulset.prodmq", &set);
+
+    let mut items = PODS.map(|pod| objects::pod(pod, &objects::running(true))).to_vec();
+    items.push(objects::named("Service", "prodmq"));
+    let list = json!({"kind": "List", "items": items}).to_string();
+    world.respond("kubectl * get *json service/prodmq pod/*", 0, &list, "");
+}
+
 #[test]
 fn restarts_pods_in_back_off_together() {
     let world = trap();
@@ -22,9 +34,7 @@ fn restarts_pods_in_back_off_together() {
     for pod in &PODS[..2] {
         world.object(&format!("pod.{pod}"), &objects::pod(pod, &crashed));
     }
-    let mut set = stateful_set("Parallel", true);
-    set["status"]["readyReplicas"] = json!(3);
-    world.object("statefulset.prodmq", &set);
+    come_up(&world);
     let run = world.run(&AUTO).assert_exit(0);
     let deletes: Vec<String> = run
         .plan_changes()
@@ -46,9 +56,7 @@ fn recreates_unscheduled_pods() {
         world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], ""));
     }
     world.object("pod.prodmq-1", &objects::pod("prodmq-1", &objects::unscheduled()));
-    let mut set = stateful_set("Parallel", true);
-    set["status"]["readyReplicas"] = json!(3);
-    world.object("statefulset.prodmq", &set);
+    come_up(&world);
     let run = world.run(&AUTO).assert_exit(0);
     let made_anew = |call: &&Call| call.args.contains(&"10".to_owned()) && call.verb() == "delete";
     let deletes: Vec<String> =
@@ -60,9 +68,7 @@ fn recreates_unscheduled_pods() {
 fn one_serves() -> World {
     let world = trap();
     world.write("cluster/probe.prodmq-0", &probe("prodmq-0", &PODS, &[], RUNS));
-    let mut set = stateful_set("Parallel", true);
-    set["status"]["readyReplicas"] = json!(3);
-    world.object("statefulset.prodmq", &set);
+    come_up(&world);
     world
 }
 

@@ -204,7 +204,6 @@ fn counts_only_completed_checks() {
           see:   mqctl explain SCALED-TO-ZERO
     deletion               √ N checks
     not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access (the cluster is stopped: zero replicas)
-    in progress: prodmq-0, prodmq-1, prodmq-2 are not ready
     next: mqctl doctor prodmq --wait --timeout 2m   # shows whether the brokers come up
     ");
     let missing = World::with_secrets().run(&["doctor", "prodmq"]).assert_exit(4);
@@ -235,7 +234,8 @@ fn with_backends(world: &World, folder: &str, backends: &[&str]) {
     for pod in crate::harness::objects::PODS {
         let mut answer = crate::harness::objects::broker_status(pod);
         answer["authBackends"] = serde_json::json!(backends);
-        answer["login"] = serde_json::Value::Null;
+        answer["login"] =
+            backends.contains(&"rabbit_auth_backend_internal").then_some(false).into();
         world.write(&format!("{folder}/answer.{pod}"), &answer.to_string());
         let probe = crate::doctor::probe(pod, true);
         let probe = probe.replace(
@@ -411,9 +411,10 @@ fn with_new_volume(pod: &str) -> World {
 /// The broker has joined again, so everything else looks healthy.
 #[test]
 fn reports_a_replaced_volume() {
-    const LOST: &str = "was replaced: the messages in its classic queues are lost";
+    const LOST: &str =
+        "‼ VOLUME-REPLACED  the volume was replaced: the messages in the classic queues of";
     let told = with_new_volume("prodmq-1").run(&["doctor", "prodmq"]).assert_exit(0).stdout;
-    assert!(told.contains(&format!("‼ STOPPED-Q  the volume of prodmq-1 {LOST}")), "{told}");
+    assert!(told.contains(&format!("{LOST} prodmq-1")), "{told}");
     let world = with_new_volume("prodmq-2");
     let log = "[pod/prodmq-0/rabbitmq] 2026-03-02 08:00:00.1+00:00 [info] <0.1.0> rabbit on node 'rabbit@prodmq-2.h' up\n";
     world.write(
@@ -421,7 +422,7 @@ fn reports_a_replaced_volume() {
         &format!("{log}[pod/prodmq-0/rabbitmq] Server startup complete\n"),
     );
     let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
-    assert!(told.contains(&format!("‼ STOPPED-Q  the volume of prodmq-2 {LOST}")), "{told}");
+    assert!(told.contains(&format!("{LOST} prodmq-2")), "{told}");
     assert!(told.contains("prodmq-0 was in a cluster with it before"), "{told}");
 }
 
@@ -431,7 +432,7 @@ fn recognizes_a_newly_added_broker() {
     let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(
         told.contains(
-            "i STOPPED-Q  prodmq-2 has a newer volume than the others: either the broker is new in the cluster, or"
+            "i VOLUME-REPLACED  prodmq-2 has a newer volume than the others: either the broker is new in the cluster, or"
         ),
         "{told}"
     );
@@ -439,7 +440,7 @@ fn recognizes_a_newly_added_broker() {
     release["updated"] = now_as_rfc3339().replace('T', " ").replace('Z', ".5 +0000 UTC").into();
     world.object("release", &release);
     let told = world.run(&["doctor", "prodmq"]).assert_exit(0).stdout;
-    assert!(!told.contains("STOPPED-Q"), "an upgrade has added it: {told}");
+    assert!(!told.contains("VOLUME-REPLACED"), "an upgrade has added it: {told}");
 }
 
 #[test]

@@ -292,7 +292,7 @@ fn an_alarm_prevents_only_a_version_step() {
     world.write("cluster/secret.prodmq-mqctl-credentials", &secret);
     brokers_say(&world, &alarmed);
     let run = world.run(&UPGRADE);
-    assert!(refused(&run, 78).contains("`prodmq-0` has an alarm: memory"), "{run}");
+    assert!(refused(&run, 78).contains("memory; a rolling upgrade needs"), "{run}");
 }
 
 #[test]

@@ -287,6 +287,10 @@ fn detect_store(flags: &str, written: &BTreeMap<String, Timestamp>) -> MetadataS
         (true, true) => MetadataStore::Both,
         (true, false) => MetadataStore::Khepri,
         (false, true) => MetadataStore::Mnesia,
+        // A broker has booted here, and its list of flags is damaged.
+        (false, false) if parse_flags(flags).is_none() && written.contains_key("rabbit_serial") => {
+            MetadataStore::Khepri
+        }
         (false, false) => MetadataStore::Blank,
     }
 }
@@ -354,6 +358,7 @@ mod tests {
         assert_eq!(store("[a,\n khepri_db,\n b].", "rabbit_serial"), MetadataStore::Khepri);
         assert_eq!(store("[a,khepri_db_2].", "schema.DAT"), MetadataStore::Mnesia);
         assert_eq!(store("[khepri_db].", "schema.DAT"), MetadataStore::Both);
+        assert_eq!(store("\0\0", "rabbit_serial"), MetadataStore::Khepri);
         assert_eq!(store("", "force_load"), MetadataStore::Blank);
     }
 

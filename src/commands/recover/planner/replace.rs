@@ -110,6 +110,10 @@ impl Replacement<'_> {
         let is_member = self.queues.brokers.iter().any(|broker| pod_of(broker) == pod);
         let effect = if !is_member && recovery.serves_clients(pod) {
             format!("{pod} is a cluster of its own: all its queues and messages are given up")
+        } else if !is_member {
+            format!(
+                "classic queues of {pod} are lost with their messages and bindings: it is forgotten"
+            )
         } else if lost.is_empty() {
             format!("{pod} has no classic queue; quorum queues and streams keep their messages")
         } else {

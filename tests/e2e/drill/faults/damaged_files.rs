@@ -14,7 +14,7 @@ pub(super) fn rows() -> Vec<Fault> {
             ..repaired("the log of the quorum queues is damaged", ON_MNESIA, overwrite_a_message)
         },
         Fault {
-            evidence: &["quorum/*/*.wal", "from the damage on"],
+            evidence: &["quorum/*/*.wal"],
             loses_newest: true,
             ..repaired("the log of the only broker is damaged", ONE_BROKER, overwrite_a_message)
         },
