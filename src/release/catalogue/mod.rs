@@ -24,7 +24,7 @@ pub static MESSAGES: LazyLock<Vec<KnownMessage>> = LazyLock::new(|| {
 });
 
 /// A message of the catalogue. Its texts may contain the named groups of its patterns, such as
-/// `{key}`, and the fields of [`Subject`].
+/// `{key}`, and the fields of `Subject`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownMessage {

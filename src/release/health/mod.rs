@@ -2,7 +2,7 @@
 //! because an empty broker is ready too.
 //!
 //! `status`, `doctor`, `recover`, `list` and the last check of a plan read the release in their own
-//! ways, and all pass what they have read to [`Health::problems`].
+//! ways, and all pass what they have read to `Health::problems`.
 
 use crate::chart::ResourceNames;
 use crate::error::code::ErrorCode;

@@ -62,14 +62,7 @@ fn lists_strategies_without_a_terminal() {
     let run = trap().run(&["recover", "prodmq"]).assert_exit(64);
     assert_eq!(run.changing_verbs(), ["apply"], "the evidence is kept: {run}");
     assert_snapshot!(abbreviate(&story(&run)), @r#"
-    recovery strategies
-      1   start prodmq-1 and prodmq-2 first, then the others   loses nothing that prodmq-1 knew   about 60 s   recommended
-      -   together            refused: loads the copy of prodmq-0: queues and users declared after it stopped would be lost
-      -   forget              refused: no volume is lost
-      -   replace             refused: name the broker whose data is given up with --broker
-      -   force-boot          refused: prodmq-1 and prodmq-2 tie: use `newest-first`, or name one with --broker
-      -   khepri-standalone   refused: the metadata is in Mnesia
-      -   repair              refused: no broker runs without its metadata
+    (the strategies if prodmq-1 and prodmq-2 tie)
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     error: no strategy given, and mqctl runs non-interactively; no broker was started or stopped

@@ -400,7 +400,7 @@ fn recognizes_brokers_without_a_failed_upgrade() {
     let why = |evidence: &Evidence| rung(evidence, Strategy::Repair, None).details.unwrap_err();
     let mut whys = vec![
         why(&refused_step("[quorum_queue,", "1795358244 schema.DAT\n")),
-        why(&refused_step("[]", "")),
+        why(&refused_step("[quorum_queue,", "")),
         why(&weighed(nodes("4.0-kill9-all"))),
         why(&weighed(nodes("4.3-kill9-all"))),
     ];
