@@ -35,7 +35,7 @@ impl Context {
         self.load_file(&path, policy)
     }
 
-    /// Loads the profile in this file, whatever `--profile` says.
+    /// Loads the profile from this file. It ignores `--profile`.
     pub(crate) fn load_file(&self, path: &Path, policy: LookupPolicy) -> Result<Release> {
         let interactivity =
             if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };

@@ -18,8 +18,8 @@ use crate::release::state::PodState;
 use crate::system::units::{count, named};
 use crate::text::{mqctl, text};
 
-/// `queues` is the answer of a broker that stays. A plan that finishes an interrupted one begins
-/// anew, because each step can be repeated.
+/// `queues` is the answer of a broker that stays. After an interruption, the plan repeats all its
+/// steps. That is safe for each of them.
 ///
 /// # Errors
 /// The other brokers could not go on without this one, or it still runs on a node that does not
