@@ -202,7 +202,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         "Repair",
         &[
             ("doctor", "Find the cause of a problem"),
-            ("recover", "Start a cluster that is stuck after a full shutdown"),
+            ("recover", "Repair brokers that do not start, and queues that do not run"),
             ("explain", "Explain an error code, or search for a word"),
         ],
     ),

@@ -15,6 +15,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubeconfig::{self, Kubeconfig};
 use crate::kube::operation_record::OperationKind;
 use crate::profile::known_cluster::KnownCluster;
+use crate::system::clock;
 use crate::system::process::{CommandRunner, Program};
 use crate::system::{input_file, machine};
 use crate::ui::prompt::{self, Interactivity};
@@ -125,13 +126,9 @@ impl Context {
         Err(Failure::new(ErrorKind::Usage, message).hint("export HOME=/path/to/your/home").into())
     }
 
-    #[expect(
-        clippy::disallowed_methods,
-        clippy::unused_self,
-        reason = "door: the clock is read here"
-    )]
+    #[expect(clippy::unused_self, reason = "planners get the time from their caller")]
     pub(crate) fn now(&self) -> jiff::Timestamp {
-        jiff::Timestamp::now()
+        clock::now()
     }
 
     /// Returns the time limit for waiting: the `--timeout` flag, or else the limit of the profile.

@@ -72,6 +72,7 @@ error_codes! {
     Split = "SPLIT",
     Partition = "PARTITION",
     NodeLost = "NODE-LOST",
+    NodeWarning = "NODE-WARNING",
     Frozen = "FROZEN",
     Maintenance = "MAINTENANCE",
     Listener = "LISTENER",

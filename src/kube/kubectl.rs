@@ -87,6 +87,25 @@ pub fn list_secrets(target: &Target) -> CommandSpec {
     call(target, &["get", "secrets", "--field-selector", without_records, "--output", "json"])
 }
 
+/// Reads the nodes that have this value of a label, or of the field `metadata.name`.
+pub fn list_nodes(target: &Target, key: &str, value: &str) -> CommandSpec {
+    let flag = if key == "metadata.name" { "--field-selector" } else { "--selector" };
+    call(target, &["get", "nodes", flag, &format!("{key}={value}"), "--output", "json"])
+}
+
+/// Reads the Lease that the kubelet of this node renews.
+pub fn get_node_lease(target: &Target, node: &str) -> CommandSpec {
+    let args = ["get", "--ignore-not-found", "--output", "json", &format!("lease/{node}")];
+    call_with_flags(target, &["--namespace", "kube-node-lease"], &args)
+}
+
+/// Reads the events of all nodes. Kubernetes keeps them in the namespace `default`.
+pub fn list_node_events(target: &Target) -> CommandSpec {
+    let args =
+        ["get", "events", "--field-selector", "involvedObject.kind=Node", "--output", "json"];
+    call_with_flags(target, &["--namespace", "default"], &args)
+}
+
 /// Reads all objects of one kind in all namespaces.
 pub fn list_everywhere(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--all-namespaces", "--output", "json"])

@@ -34,7 +34,8 @@ pub struct OtherData {
     pub bytes: u64,
 }
 
-/// An answer in a bundle of an earlier mqctl lacks the field. A broker that cannot tell says `null`.
+/// An answer in a bundle of an earlier mqctl lacks the field. A broker that cannot tell says
+/// `null`.
 #[expect(clippy::unnecessary_wraps, reason = "serde needs the type of the field")]
 pub(super) fn not_asked() -> Option<Serving> {
     Some(Serving::default())

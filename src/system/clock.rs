@@ -1,4 +1,4 @@
-//! The only place that sleeps.
+//! The only place that reads the clock, and that sleeps.
 
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
@@ -41,4 +41,9 @@ pub(crate) fn interruptible_sleep(length: Duration, stops: &dyn Fn() -> bool) {
     while !stops() && Instant::now() < end {
         std::thread::sleep(length.min(TICK));
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "door: the clock is read here")]
+pub(crate) fn now() -> jiff::Timestamp {
+    jiff::Timestamp::now()
 }

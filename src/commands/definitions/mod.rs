@@ -140,14 +140,9 @@ fn export(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     // The new cluster of a rebuild may lack its definitions, and must not replace the last backup.
     if args.file.is_none() && state.rebuild().is_some() {
-        return Err(Unfinished::new(
-            OperationKind::Rebuild,
-            &state,
-            &profile.name,
-            profile.release.as_str(),
-        )
-        .refusal()
-        .into());
+        let release = profile.release.as_str();
+        let rebuild = Unfinished::new(OperationKind::Rebuild, &state, &profile.name, release);
+        return Err(rebuild.refusal().into());
     }
     let pod = require_ready_pod(profile, &state)?;
 

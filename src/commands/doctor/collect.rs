@@ -11,12 +11,13 @@ use super::snapshot::{Snapshot, SnapshotInput};
 use super::{long_log, unread};
 use crate::context::Context;
 use crate::helm;
+use crate::kube::objects::Event;
 use crate::kube::{kubectl, objects};
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::release::health::silent_nodes;
 use crate::release::helm_records::{self, HelmRecords};
-use crate::release::observe::StateQuery;
+use crate::release::observe::{StateQuery, fetch_volume_nodes};
 use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::release::verdict::FailedRead;
 use crate::system::character_codes;
@@ -71,6 +72,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         failed,
     };
     fetch_unready_details(context, release, &mut state, &mut outputs)?;
+    fetch_volume_nodes(&context.tools, release, &mut state)?;
 
     let mut objects = kubectl::items(get);
     if state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
@@ -221,6 +223,7 @@ fn fetch_unready_details(
     }
     if needs_events {
         calls.push(kubectl::list_all(target, "events"));
+        calls.push(kubectl::list_node_events(target));
     }
 
     let mut replies = run_in_parallel(context, &calls, &SecretStore::default())?.into_iter();
@@ -235,6 +238,11 @@ fn fetch_unready_details(
             Ok(events) if kubectl::is_whole_list(&reply) => state.events = events,
             _ => outputs.failed.push(FailedRead::from_reply("kubectl get events", &reply)),
         }
+    }
+    // Many users may read only their own namespace, so a refusal is no failed read.
+    if let Some(reply) = replies.next() {
+        let events = objects::read_all::<Event>(&reply).unwrap_or_default();
+        state.events.extend(events.into_iter().filter(Event::is_about_node));
     }
     Ok(())
 }

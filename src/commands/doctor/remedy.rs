@@ -9,6 +9,7 @@ use crate::chart::settings::{self, Place, Setting};
 use crate::commands::recover::strategy;
 use crate::error::code::ErrorCode;
 use crate::release::catalogue::{self, ComputedFix, Match, Origin, Subject};
+use crate::release::state::VolumeNode;
 use crate::system::units::parse_thousandths;
 use crate::text::mqctl;
 use crate::text::{Command, Text, text};
@@ -58,13 +59,8 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         Some(ComputedFix::AllowDiscovery) => allow_peer_discovery(&case),
         Some(ComputedFix::DetachVolume) => detach_volume(&case),
         Some(ComputedFix::MoreMemory) => more_memory(snapshot, broker),
-        Some(ComputedFix::NodeOfVolume) if case.volume().is_some() => with_remark(
-            case.describe_volume(),
-            "names the node or zone: a node there needs room for the pod",
-        ),
-        Some(ComputedFix::DescribeVolume | ComputedFix::NodeOfVolume) => {
-            case.describe_volume().into()
-        }
+        Some(ComputedFix::NodeOfVolume) => make_room_beside_volume(&case),
+        Some(ComputedFix::DescribeVolume) => case.describe_volume().into(),
         Some(ComputedFix::NumericUser) => {
             case.upgrade_with_value(Place::User, &["runAsUser"], case.user_id())
         }
@@ -151,6 +147,23 @@ fn recover_damaged(snapshot: &Snapshot) -> Text {
         Some(best) => with_remark(recover, format!("{}: {}", best.title(), best.risk)),
         // Only `recover` reads the volumes of stopped brokers.
         None => with_remark(recover, "reads the volumes, and shows what a repair would lose"),
+    }
+}
+
+fn make_room_beside_volume(case: &Case<'_>) -> Text {
+    match &case.broker.pod.volume_node {
+        VolumeNode::Ready { name, is_cordoned: true } => {
+            with_remark(case.kubectl(&["uncordon", name]), "the volume is local to this node")
+        }
+        VolumeNode::Ready { name, is_cordoned: false } => with_remark(
+            case.kubectl(&["describe", "node", name]),
+            "the volume is local to this node: remove its taint, or make room there",
+        ),
+        _ if case.volume().is_some() => with_remark(
+            case.describe_volume(),
+            "names the node or zone: a node there needs room for the pod",
+        ),
+        _ => case.describe_volume().into(),
     }
 }
 

@@ -79,6 +79,7 @@ impl Finding {
             &if contains_secret(&found.line) { found.without_names() } else { found.clone() };
 
         let cause = match message.origin {
+            Origin::Node => format!("the node {}", found.cause()),
             Origin::Start | Origin::Pod => format!("a broker does not start: {}", found.cause()),
             _ => found.cause(),
         };

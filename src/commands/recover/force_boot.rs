@@ -36,7 +36,7 @@ const RESTART_SECONDS: u32 = 90;
 /// or with --yes or --confirm, it plans that strategy instead.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl force-boot prodmq --dry-run                            show the plan only
+  mqctl force-boot prodmq --dry-run                              show the plan only
   mqctl force-boot prodmq --broker prodmq-2                      ask for the release name
   mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq     for scripts
   mqctl force-boot prodmq --broker prodmq-2 --via file           restart the container")]

@@ -42,7 +42,7 @@ mod selection;
 pub mod strategy;
 mod volume_reader;
 
-/// Recover a release after a full shutdown, or repair its queues
+/// Recover from a full shutdown or a lost broker, or repair queues
 ///
 /// Finds out which broker stopped last, and shows each recovery strategy with what it would lose.
 /// You choose one, and mqctl runs it. On Mnesia, only the broker that stopped last is sure to have

@@ -32,7 +32,9 @@ use crate::release::credentials;
 use crate::release::credentials::UnfinishedRotation;
 use crate::release::health::ExpectedHealth;
 use crate::release::health::fetch::{HealthQuery, HealthReport};
-use crate::release::observe::{StateQuery, fetch_for_recovery, require_permissions_in};
+use crate::release::observe::{
+    StateQuery, fetch_for_recovery, fetch_volume_nodes, require_permissions_in,
+};
 use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::release::state::recovery_note::RecoveryInProgress;
 use crate::release::state::{BrokerPod, ClusterState};
@@ -86,6 +88,7 @@ impl Outage {
         };
         require_permissions_in(permissions, &state, target)?;
         chart_match::require_match(&release, state.stateful_set_spec(), None)?;
+        fetch_volume_nodes(&context.tools, &release, &mut state)?;
 
         if helper_pods && !context.globals.dry_run {
             delete_helper_pods(context, target, &state.leftover_readers)?;

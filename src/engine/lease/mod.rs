@@ -168,8 +168,8 @@ fn wait_for_holder(context: &Context, release: &Release, seen: &Lease) -> Result
     Ok(Some(seen.resource_version.clone()))
 }
 
-/// Removes the Leases of a dead process if the plan changes nothing, unless they record an operation
-/// that stays half done. Otherwise the plan takes them over.
+/// Removes the Leases of a dead process if the plan changes nothing, unless they record an
+/// operation that stays half done. Otherwise the plan takes them over.
 pub(crate) fn remove_abandoned(context: &Context, plan: &Plan, operation: Option<&OperationKind>) {
     let Some(own) = plan.lease.as_ref().filter(|_| !plan.changes()) else { return };
     let additional = own.additional.iter().map(|other| (&other.target, &other.lease, &other.claim));
@@ -189,11 +189,13 @@ pub(crate) fn remove_abandoned(context: &Context, plan: &Plan, operation: Option
 
 /// Warns of the operation that stays half done beside the plan of this command.
 pub(crate) fn warn_of_unfinished(context: &Context, plan: &Plan) {
+    let Some(request) = &plan.lease else { return };
+    let Some(unfinished) = &request.unfinished else { return };
+
     let operation = context.operation.as_ref();
-    if let Some(request) = &plan.lease
-        && let Some(unfinished) = &request.unfinished
-        && (operation.is_none() || request.record_after(operation).is_some())
-    {
+    let own_command = format!("mqctl {} ", plan.command);
+    let abandons = unfinished.abandon.iter().any(|way| way.to_string().starts_with(&own_command));
+    if !abandons && (operation.is_none() || request.record_after(operation).is_some()) {
         output::print_warning(unfinished.text());
     }
 }

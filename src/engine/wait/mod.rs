@@ -39,8 +39,8 @@ const MIN_STOP_LIMIT: Duration = Duration::from_secs(600);
 /// Waits until the condition is true.
 ///
 /// # Errors
-/// The time limit expires or a start fails twice in the same way (both exit 75), the user presses Ctrl-C, or the
-/// API server is still unreachable at the time limit (exit 69).
+/// The time limit expires or a start fails twice in the same way (both exit 75), the user presses
+/// Ctrl-C, or the API server is still unreachable at the time limit (exit 69).
 pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()> {
     match condition {
         Condition::AllReady => until(

@@ -19,11 +19,16 @@ pub struct Event {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct InvolvedObject {
+    pub kind: String,
     pub name: String,
     pub uid: Option<String>,
 }
 
 impl Event {
+    pub fn is_about_node(&self) -> bool {
+        self.involved_object.kind == "Node"
+    }
+
     /// Returns when the event last occurred, as RFC 3339.
     pub fn time(&self) -> &str {
         self.last_timestamp.as_ref().unwrap_or(&self.first_time)

@@ -22,6 +22,7 @@ pub mod container;
 mod event;
 pub(crate) mod kind;
 mod namespace;
+pub mod node;
 pub mod pod;
 pub mod rabbitmq_cluster;
 pub mod secret_use;

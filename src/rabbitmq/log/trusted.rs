@@ -268,7 +268,8 @@ impl<'a> Event<'a> {
         let first = self.first();
         let stamp = first.stamp.to_owned();
 
-        // With more than two lines, a name has line breaks, and the second line may be a part of it.
+        // With more than two lines, a name has line breaks, and the second line may be a part of
+        // it.
         if let [_, reason] = self.lines
             && first.is_error()
             && let Some(heading) = REFUSAL.captures(first.message)

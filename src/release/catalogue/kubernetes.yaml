@@ -572,6 +572,64 @@
   source: k0sproject/k0s issue 8113
   example: 'failed to create fsnotify watcher: too many open files'
 
+- cause: has run out of memory, and its kernel has killed a process
+  code: NODE-WARNING
+  origin: node
+  patterns:
+    - 'System OOM encountered'
+  fix: give each pod there a memory limit, and request as much as the limit
+  run: kubectl describe node {node}
+  risk: a broker that is killed loses the messages that it has not confirmed
+  source: kubelet, `pkg/kubelet/oom`
+  example: 'System OOM encountered, victim process: beam.smp, pid: 4711'
+
+- cause: is short of {resource}, and evicts pods
+  code: NODE-WARNING
+  origin: node
+  patterns:
+    - 'Attempting to reclaim (?<resource>[\w-]+)'
+  fix: free {resource} there
+  run: kubectl describe node {node}
+  risk: an evicted broker with a local volume stays away until then
+  source: Kubernetes documentation, Node-pressure Eviction
+  example: 'Attempting to reclaim ephemeral-storage'
+
+- cause: has a full disk, although it has deleted unused images
+  code: NODE-WARNING
+  origin: node
+  patterns:
+    - '[Ff]ailed to garbage collect required amount of images'
+    - 'Insufficient free disk space on the node'
+  fix: free or enlarge its disk
+  run: kubectl describe node {node}
+  risk: brokers whose volumes share that disk block their publishers
+  source: kubelet, `pkg/kubelet/images`
+  example: 'Failed to garbage collect required amount of images. Attempted to free 2147483648 bytes'
+
+- cause: has been restarted
+  code: NODE-WARNING
+  origin: node
+  patterns:
+    - 'has been rebooted, boot id'
+  fix: drain a node before its restart
+  run: kubectl describe node {node}
+  risk: its brokers have lost the messages that they had not confirmed
+  source: kubelet, `pkg/kubelet/nodestatus`
+  example: 'Node worker-1 has been rebooted, boot id: 7c1e'
+
+- cause: has a damaged file system or disk
+  code: NODE-WARNING
+  origin: node
+  patterns:
+    - 'Remounting filesystem read-only'
+    - 'EXT4-fs error'
+    - 'Buffer I/O error'
+  fix: repair or replace its disk
+  run: kubectl describe node {node}
+  risk: files on its local volumes may be damaged
+  source: kubernetes/node-problem-detector, `config`
+  example: 'EXT4-fs (sda1): Remounting filesystem read-only'
+
 - cause: a broker was killed because it used too much memory
   code: MEM
   origin: pasted

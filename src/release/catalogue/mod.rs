@@ -68,6 +68,8 @@ pub enum Origin {
     Scheduler,
     /// An event of a volume claim.
     Claim,
+    /// An event of the node of a pod. The cause continues "the node".
+    Node,
     /// The reason why an image cannot be pulled.
     Registry,
     /// An event or the status of a pod. The cause continues "a broker does not start:".

@@ -592,12 +592,14 @@
   source: seen with RabbitMQ 4.2.5
   example: 'PLAIN login refused: user ''app'' - invalid credentials'
 
-- cause: the broker refuses a login; its log says why
-  code: CRED-PVC
+- cause: the broker refuses the user or the password of a client
+  code: CLIENT-REFUSED
   origin: pasted
   patterns:
     - ACCESS_REFUSED - Login was refused
-  run: mqctl credentials verify {name}
+  fix: check both in the settings of the application
+  run: mqctl doctor {name}
+  remark: names the refused user, and tests the login of the profile
   risk: none
   source: seen with RabbitMQ 4.2.5
   example: ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN.

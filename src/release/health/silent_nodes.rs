@@ -3,17 +3,24 @@
 
 use std::time::Duration;
 
+use anyhow::Result;
+
 use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::release::state::{BrokerPod, PodState};
-use crate::system::process::{CommandOutput, CommandRunner};
+use crate::system::clock;
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
 
 /// After this time, mqctl looks for the reason why a call into a pod has not ended.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(4);
 
-/// A kubelet starts a program that does nothing within this time, even on a busy node.
+/// A kubelet starts a program that does nothing within this time, unless its node is overloaded.
 const LIMIT: Duration = Duration::from_secs(7);
+
+/// Seconds after which a kubelet renews the Lease of its node.
+const HEARTBEAT: i64 = 10;
 
 /// Returns the positions of the pods that are not worth waiting for. `so_far` has the reply to a
 /// call into each pod, which counts as timed out while the call runs.
@@ -30,13 +37,30 @@ pub(crate) fn find(
         .collect();
 
     let replies = tools.run_all(&calls, &SecretStore::default());
-    let silent = awaited.into_iter().zip(replies);
-    silent
-        .filter(|(_, reply)| {
-            reply.as_ref().is_ok_and(|reply| reply.timed_out || is_unreachable(reply))
+    let is_lost = |(index, reply): &(usize, Result<CommandOutput>)| {
+        reply.as_ref().is_ok_and(|reply| {
+            is_unreachable(reply)
+                || (reply.timed_out && !has_heartbeat(tools, target, &pods[*index]))
         })
-        .map(|(index, _)| index)
-        .collect()
+    };
+    awaited.into_iter().zip(replies).filter(is_lost).map(|(index, _)| index).collect()
+}
+
+/// Whether the pod's node renews its Lease on time, and so is only slow. Returns `false` if the
+/// user may not read that Lease.
+///
+/// Source: Kubernetes documentation, Leases, "Node heartbeats".
+fn has_heartbeat(tools: &CommandRunner, target: &Target, pod: &str) -> bool {
+    let read = |call: CommandSpec, field: &str| {
+        let reply = tools.run(&call.with_timeout(LIMIT), &SecretStore::default()).ok()?;
+        Some(kubectl::items(&reply).first()?["spec"][field].as_str()?.to_owned())
+    };
+
+    let now = Timestamp(clock::now().as_second());
+    let renewed = read(kubectl::get(target, &[format!("pod/{pod}")]), "nodeName")
+        .and_then(|node| read(kubectl::get_node_lease(target, &node), "renewTime"))
+        .and_then(|time| Timestamp::read(&time));
+    renewed.is_some_and(|renewed| renewed.plus(HEARTBEAT) >= now)
 }
 
 /// Sets the state of the pods whose nodes did not answer. If no node has answered, the API server

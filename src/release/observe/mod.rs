@@ -21,9 +21,11 @@ pub(crate) use preconditions::{
     require_permissions_in,
 };
 pub(crate) use query::{StateQuery, require_readable};
+pub(crate) use volume_nodes::fetch_volume_nodes;
 
 mod preconditions;
 mod query;
+mod volume_nodes;
 
 /// Fetches the state of a release.
 ///

@@ -22,7 +22,7 @@ pub use super::helm_records::UnusableRecord;
 pub use crate::kube::objects::VolumeClaim;
 pub use baseline::Baseline;
 pub(crate) use from_objects::read_secret;
-pub use pod::{BrokerPod, PodState};
+pub use pod::{BrokerPod, PodState, VolumeNode};
 pub use scaled_to_zero::ScaledToZero;
 pub use secret_annotations::{
     COPIES_ANNOTATION, IMAGE_TAG, OUTDATED_PODS_ANNOTATION, REPLACED_SECRETS_ANNOTATION,
@@ -141,7 +141,8 @@ pub struct ClusterState {
     pub users: Option<UserState>,
     /// A release record that Helm cannot use. Only `doctor` looks for it.
     pub unusable_record: Option<UnusableRecord>,
-    /// The events of the namespace. Only `doctor` fetches them, and only if a pod is not ready.
+    /// The events of the namespace and of the nodes. Only `doctor` fetches them, and only if a pod
+    /// is not ready.
     pub events: Vec<Event>,
 }
 

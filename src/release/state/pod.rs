@@ -49,6 +49,23 @@ pub struct BrokerPod {
     pub node: Option<String>,
     /// The pod's address, if it has no IPv4 address.
     pub ipv6_only: Option<String>,
+    /// Only `doctor` and `recover` fetch it, and only for a pod that waits for it.
+    pub volume_node: VolumeNode,
+}
+
+/// The node that the volume of a pod is local to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum VolumeNode {
+    #[default]
+    Unknown,
+    /// The volume is not local: a new node can attach it, for example in the same zone.
+    Several,
+    Ready {
+        name: String,
+        is_cordoned: bool,
+    },
+    /// The node with this name is deleted, or not ready.
+    Lost(String),
 }
 
 /// How far the start of a pod has come, as Kubernetes reports it. `Booting` contains the phase that
@@ -108,6 +125,7 @@ impl BrokerPod {
             image: spec.container(container).and_then(|broker| broker.image.clone()),
             node: spec.node_name.clone(),
             ipv6_only: status.ipv6_only(),
+            volume_node: VolumeNode::Unknown,
             object,
         })
     }
@@ -131,8 +149,8 @@ impl BrokerPod {
         }
     }
 
-    /// Whether the broker is stuck, or boots again after a start that failed. Between two back-offs,
-    /// a broker that cannot start looks like one that boots.
+    /// Whether the broker is stuck, or boots again after a start that failed. Between two
+    /// back-offs, a broker that cannot start looks like one that boots.
     pub fn fails_to_start(&self) -> bool {
         /// Seconds. A broker that waits for its peers gives up much later.
         const SHORT_RUN: i64 = 120;
@@ -147,23 +165,34 @@ impl BrokerPod {
         self.needs_recreation() || (matches!(self.state, PodState::Booting(_)) && has_ended_early)
     }
 
-    /// Whether the pod waits for the node of its local volume, and that node is deleted or does not
-    /// answer. The scheduler gives one reason for each node, and any other reason may be that of
-    /// this node. The taint of a control plane is no such reason.
-    pub fn has_lost_its_node(&self) -> bool {
-        let PodState::Unschedulable(message) = &self.state else { return false };
-        let Some((_, reasons)) = message.split_once("available: ") else { return false };
-        let reasons = reasons.split(". ").next().unwrap_or_default();
+    /// Whether the scheduler has passed over nodes because they cannot reach the pod's volume.
+    pub fn waits_for_volume_node(&self) -> bool {
+        self.scheduler_reasons().any(is_about_volume)
+    }
 
-        let is_about_volume = |reason: &str| {
-            reason.contains("volume node affinity conflict")
-                || reason.contains("PersistentVolume's node affinity")
-        };
+    /// Whether the pod waits for the node of its local volume, and that node is deleted or does not
+    /// answer. If that node could not be read, the reasons of the scheduler decide: any other
+    /// reason may be that of this node, except for the taint of a control plane.
+    pub fn has_lost_its_node(&self) -> bool {
+        if self.volume_node != VolumeNode::Unknown {
+            return matches!(self.volume_node, VolumeNode::Lost(_));
+        }
+
+        let taints = ["node.kubernetes.io/unreachable", "node-role.kubernetes.io/"];
         let is_harmless = |reason: &str| {
-            let taints = ["node.kubernetes.io/unreachable", "node-role.kubernetes.io/"];
             is_about_volume(reason) || taints.iter().any(|taint| reason.contains(taint))
         };
-        is_about_volume(reasons) && reasons.split(", ").all(is_harmless)
+        self.waits_for_volume_node() && self.scheduler_reasons().all(is_harmless)
+    }
+
+    /// The parts of "0/3 nodes are available: 1 node(s) were unschedulable, 2 Insufficient cpu."
+    fn scheduler_reasons(&self) -> impl Iterator<Item = &str> {
+        let reasons = match &self.state {
+            PodState::Unschedulable(message) => message.split("available: ").nth(1),
+            _ => None,
+        };
+        let first_sentence = reasons.and_then(|reasons| reasons.split(". ").next());
+        first_sentence.into_iter().flat_map(|reasons| reasons.split(", "))
     }
 
     pub fn ordinal(&self) -> Option<usize> {
@@ -179,6 +208,11 @@ impl BrokerPod {
     pub fn is_running(&self) -> bool {
         matches!(self.state, PodState::Booting(_) | PodState::Ready)
     }
+}
+
+fn is_about_volume(scheduler_reason: &str) -> bool {
+    scheduler_reason.contains("volume node affinity conflict")
+        || scheduler_reason.contains("PersistentVolume's node affinity")
 }
 
 impl PodState {

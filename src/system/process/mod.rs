@@ -149,6 +149,7 @@ pub struct CommandOutput {
     pub timed_out: bool,
 }
 
+/// The `stderr` of a call that was given up. As text, it is also in the recording of a bundle.
 const GIVEN_UP: &str = "mqctl has stopped waiting";
 
 impl CommandOutput {

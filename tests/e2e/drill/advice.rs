@@ -96,8 +96,8 @@ impl Advised {
     }
 
     /// Reads the loss from the hint to rebuild, and from the recommended strategies, such as
-    /// `1  start mq-0, forget mq-2, then let it rejoin  classic queues of mq-2 with their messages
-    /// recommended`.
+    /// `1  keep mq-0, forget mq-2, then let it rejoin  loses the classic queues of mq-2 with their
+    /// messages  recommended`.
     pub(super) fn announced_loss(&self) -> Loss {
         let is_rebuild =
             |line: &str| line.starts_with("$ mqctl rebuild") && line.contains("loses all messages");

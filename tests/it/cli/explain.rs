@@ -315,6 +315,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Split
         | ErrorCode::Partition
         | ErrorCode::NodeLost
+        | ErrorCode::NodeWarning
         | ErrorCode::Frozen
         | ErrorCode::Maintenance
         | ErrorCode::Listener

@@ -8,6 +8,7 @@ mod forged_logs;
 mod healthy;
 pub mod known_messages;
 mod latent_problems;
+mod nodes;
 mod one_verdict;
 mod remedies;
 pub mod scenarios;

@@ -170,7 +170,8 @@ fn assert_other_commands(killed: &World, line: &str, number: usize) {
         let ran = run(&world, other);
         let story = format!("`{line}` was killed in state {number}\n{}", ran.output());
 
-        // `unlock` removes the record on the Lease, and names the command that starts the brokers again.
+        // `unlock` removes the record on the Lease, and names the command that starts the brokers
+        // again.
         if ran.stdout.starts_with("unlocked.")
             && ran.stdout.contains("mqctl install prodmq")
             && status(&world)["unfinished"].is_null()

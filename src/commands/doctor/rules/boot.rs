@@ -134,7 +134,8 @@ fn is_deadlocked(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
         return unavailable > 0 && 2 * unavailable >= members.len();
     }
 
-    // Mnesia waits for each member that it has not seen stop, unless it can copy from a running one.
+    // Mnesia waits for each member that it has not seen stop, unless it can copy from a running
+    // one.
     let Some(stopped) = reading.vm.as_ref().and_then(|vm| vm.downs.as_ref()) else { return false };
     let mut awaited = reading.members.iter().filter(|pod| !stopped.contains(pod));
     snapshot.running().next().is_none() && awaited.any(|pod| is_uncreated(&pod))

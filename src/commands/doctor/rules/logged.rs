@@ -1,8 +1,8 @@
-//! Findings from the known messages in the logs of running brokers.
+//! Findings from the known messages in the logs of running brokers, and in the events of nodes.
 
 use crate::commands::doctor::finding::{Finding, Layer};
 use crate::commands::doctor::remedy;
-use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
+use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::commands::recover::evidence::last_run;
 use crate::rabbitmq::log::trusted::{self, Complaint};
 use crate::release::catalogue::{self, Match, Origin};
@@ -46,6 +46,8 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
             (_, None) => findings.push((Layer::Broker, finding(snapshot, group))),
         }
     }
+
+    findings.extend(node_events(snapshot).into_iter().map(|finding| (Layer::Scheduling, finding)));
 }
 
 fn occurrences<'a>(snapshot: &Snapshot, broker: &'a BrokerSnapshot) -> Vec<Occurrence<'a>> {
@@ -87,4 +89,31 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
         .evidence(frequency)
         .fix(remedy::fix(found, snapshot, broker))
         .risk(&message.risk)
+}
+
+/// One finding for each known message in the recent events of a broker's node.
+fn node_events(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = Vec::new();
+    for event in snapshot.cluster.events.iter().filter(|event| event.is_about_node()) {
+        let node = &event.involved_object.name;
+        let brokers = snapshot.brokers_where(|broker| broker.pod.node.as_ref() == Some(node));
+        let (Some(broker), Some(age)) = (brokers.first(), snapshot.age(event.time())) else {
+            continue;
+        };
+        let Some(found) = catalogue::find(&[Origin::Node], &[event.one_line_message()]) else {
+            continue;
+        };
+
+        let pods = names(&brokers);
+        let title = format!("node {node} of {} {}", pods.join(", "), found.cause());
+        if age < RECENT && findings.iter().all(|known| known.title != title) {
+            let finding = Finding::warning(found.message.code, title)
+                .subjects(pods)
+                .evidence(format!("Kubernetes, {} ago: {}", duration(age), found.line))
+                .fix(remedy::fix(&found, snapshot, broker))
+                .risk(&found.message.risk);
+            findings.push(finding);
+        }
+    }
+    findings
 }

@@ -32,7 +32,7 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
     let pod = broker.name();
     let finding = if let Some(proof) = proof_of_replacement(snapshot, broker, created) {
         let title = format!(
-            "the volume was replaced: the messages in the classic queues of {pod} are lost"
+            "the volume was replaced: any messages in the classic queues of {pod} are lost"
         );
         Finding::warning(ErrorCode::VolumeReplaced, title).evidence(proof).fix(ADVICE)
     } else if created.0 - oldest.0 <= MAX_CREATION_GAP || was_added(snapshot, created) {
@@ -66,7 +66,9 @@ fn proof_of_replacement(
     });
     if let Some(other) = later_but_older {
         let pod = other.name();
-        return Some(format!("newer than the volume of {pod}, which Kubernetes creates later"));
+        return Some(format!(
+            "it is newer than the volume of {pod}, although Kubernetes creates that one later"
+        ));
     }
 
     let peer =

@@ -9,7 +9,7 @@ use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::commands::recover::strategy::{self, Strategy};
 use crate::error::code::ErrorCode;
 use crate::release::catalogue::Origin;
-use crate::release::state::PodState;
+use crate::release::state::{PodState, VolumeNode};
 use crate::text::{mqctl, text};
 
 /// Seconds after which a pod should be scheduled. This takes only a few seconds, even if a volume
@@ -88,10 +88,10 @@ pub(super) fn volume_on_lost_node(snapshot: &Snapshot, broker: &BrokerSnapshot) 
     }
 
     let pod = broker.name();
-    let claim = broker.claim.as_ref();
-    let node = claim
-        .and_then(|claim| claim.metadata.annotation("volume.kubernetes.io/selected-node"))
-        .map_or_else(|| "a node".to_owned(), |node| format!("node {node}"));
+    let node = match &broker.pod.volume_node {
+        VolumeNode::Lost(node) => format!("node {node}"),
+        _ => "a node".to_owned(),
+    };
     let finding = Finding::error(
         ErrorCode::NodeLost,
         format!("the volume of {pod} is on {node}, which is lost"),

@@ -173,8 +173,12 @@ impl Recovery<'_> {
             if self.evidence.is_separate_broker(pod)
                 && let Some(ordinal) = self.ordinal(pod)
             {
+                let claim = &self.names.claims[ordinal];
                 step.impact = Impact::Destructive;
-                step = step.run(recovery::delete_claim(self.target, &self.names.claims[ordinal]));
+                step.effects.push(format!(
+                    "claim {claim} is deleted, with all that {pod} got as a cluster of its own"
+                ));
+                step = step.run(recovery::delete_claim(self.target, claim));
             }
         }
         step

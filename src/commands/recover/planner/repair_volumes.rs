@@ -1,5 +1,5 @@
-//! Removes from the volumes what ends each start of a broker: a damaged file, or the lock file of an
-//! interrupted schema upgrade.
+//! Removes from the volumes what ends each start of a broker: a damaged file, or the lock file of
+//! an interrupted schema upgrade.
 
 use super::Recovery;
 use super::backup_data::COPY_SECONDS;

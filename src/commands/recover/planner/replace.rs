@@ -141,11 +141,11 @@ impl Replacement<'_> {
         let script = recovery::set_data_aside(folder, pod);
         let step = Step::changes(
             format!("set the data of {pod} aside"),
-            format!("it stays on the volume, in {folder}/mqctl-copy-of-{pod}.N"),
+            format!("it stays on the volume, in {folder}/mqctl-copy-of-{pod}.*"),
         );
         recovery
             .run_in_helper_pods(step, &[(pod.to_owned(), script)], COPY_SECONDS)
-            .done(format!("data of {pod} kept in {folder}/mqctl-copy-of-{pod}.N"))
+            .done(format!("data of {pod} kept in {folder}/mqctl-copy-of-{pod}.*"))
     }
 
     fn delete_claim(&self) -> Step {

@@ -161,8 +161,13 @@ impl Finding for MessageCounts {
         }
 
         if after.messages < before.messages {
+            let reason = if self.is_loss_confirmed {
+                "the others were in the data that was given up, or clients have consumed them"
+            } else {
+                "clients may have consumed the others"
+            };
             warnings.push(format!(
-                "{} before, {} now: clients may have consumed the others",
+                "{} before, {} now: {reason}",
                 count(before.messages, "message"),
                 after.messages
             ));

@@ -29,8 +29,6 @@ pub(super) fn with_repairs(
 
     losses.sort_unstable();
     losses.dedup();
-    if risk != NO_LOSS {
-        losses.push(&risk);
-    }
-    Ok((details, losses.join("; ")))
+    let loss = format!("loses {}", losses.join(", and "));
+    Ok((details, if risk == NO_LOSS { loss } else { format!("{loss}; {risk}") }))
 }

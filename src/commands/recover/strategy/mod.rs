@@ -51,7 +51,7 @@ impl StrategyOption {
             Strategy::Together if first.is_empty() => "start all together".to_owned(),
             Strategy::Together => format!("start {first} together, then the others"),
             Strategy::NewestFirst => format!("start {first} first, then the others"),
-            Strategy::Forget => format!("start {first}, forget {lost}, then let it rejoin"),
+            Strategy::Forget => format!("keep {first}, forget {lost}, then let it rejoin"),
             Strategy::Replace => format!("give up the data of {lost}, then let it rejoin"),
             Strategy::ForceBoot => format!("force boot of {first}, then the others"),
             Strategy::KhepriStandalone => {
@@ -246,5 +246,5 @@ fn blank_volume_refusal(lost: &[String]) -> String {
 }
 
 fn loss_of_queues(lost: &[String]) -> String {
-    format!("classic queues of {} with their messages", lost.join(", "))
+    format!("loses the classic queues of {} with their messages", lost.join(", "))
 }

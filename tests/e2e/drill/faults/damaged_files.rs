@@ -77,8 +77,8 @@ fn zero_flags(release: &mut Release) {
     zero(release, "rabbit@*-feature_flags");
 }
 
-/// Damages a message from after the beginning of the fault. RabbitMQ forgives a damaged last record,
-/// so others follow.
+/// Damages a message from after the beginning of the fault. RabbitMQ forgives a damaged last
+/// record, so others follow.
 fn overwrite_a_message(release: &mut Release) {
     for _ in 0..4 {
         release.ledger.write_through(last_pod(release));
@@ -90,6 +90,9 @@ fn overwrite_a_message(release: &mut Release) {
     damage(release, script);
 }
 
+/// The lock matters only while a step of the upgrade is missing. This one changes no data.
 fn lock(release: &mut Release) {
-    damage(release, "cd rabbit@*.local; touch schema_upgrade_lock");
+    let script = r"cd rabbit@*.local; touch schema_upgrade_lock
+        sed -z -i -E 's/persistent_bytes,|,\s*persistent_bytes//' schema_version";
+    damage(release, script);
 }

@@ -42,6 +42,11 @@ pub(super) fn rows() -> Vec<Fault> {
             repair: Some(|release| change_pod(release, &json!({"nodeSelector": null}))),
             ..Fault::new("no node takes the pod", ONE_BROKER, no_node, "UNSCHEDULABLE")
         },
+        Fault {
+            says: &[" uncordoned"],
+            needs_whole_cluster: true,
+            ..Fault::new("the node of the volume is drained", ONE_BROKER, drain, "UNSCHEDULABLE")
+        },
     ]
 }
 
@@ -66,7 +71,8 @@ fn roll_out_from(release: &Release, ordinal: u32) {
 }
 
 fn no_name_server(release: &mut Release) {
-    // The last broker becomes ready if the others connect to it. The fault must not reach them then.
+    // The last broker becomes ready if the others connect to it. The fault must not reach them
+    // then.
     roll_out_from(release, 2);
     change_pod(release, &json!({"dnsPolicy": "None", "dnsConfig": {"nameservers": ["127.0.0.1"]}}));
 }
@@ -83,6 +89,13 @@ fn other_domain(release: &mut Release) {
 
 fn no_node(release: &mut Release) {
     change_pod(release, &json!({"nodeSelector": {"disk": "none"}}));
+}
+
+fn drain(release: &mut Release) {
+    let namespace = &release.world.namespace;
+    let pod = namespace.object("pod", "mq-0");
+    namespace.kubectl(&["cordon", pod["spec"]["nodeName"].as_str().expect("the pod runs")]);
+    namespace.kubectl(&["delete", "pod", "mq-0"]);
 }
 
 fn set_liveness_probe(release: &mut Release, probe: &Value) {

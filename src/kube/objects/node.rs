@@ -1,0 +1,78 @@
+//! A Node, and the part of a `PersistentVolume` that ties it to one.
+
+use serde::Deserialize;
+
+use super::Metadata;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Node {
+    pub metadata: Metadata,
+    pub spec: NodeSpec,
+    status: NodeStatus,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct NodeSpec {
+    /// Whether the node is cordoned.
+    pub unschedulable: bool,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct NodeStatus {
+    conditions: Vec<Condition>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct Condition {
+    r#type: String,
+    status: String,
+}
+
+impl Node {
+    pub fn is_ready(&self) -> bool {
+        let conditions = &self.status.conditions;
+        conditions.iter().any(|condition| condition.r#type == "Ready" && condition.status == "True")
+    }
+}
+
+/// The `nodeAffinity.required` of a `PersistentVolume`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct NodeSelector {
+    node_selector_terms: Vec<Term>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Term {
+    match_expressions: Vec<Requirement>,
+    match_fields: Vec<Requirement>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Requirement {
+    key: String,
+    operator: String,
+    values: Vec<String>,
+}
+
+impl NodeSelector {
+    /// Returns the label or field that names a single node, and its value. Returns `None` if
+    /// several nodes qualify, such as those of a zone. Drivers for local disks each have a label of
+    /// their own, such as `topology.topolvm.io/node`.
+    pub(crate) fn single_node(&self) -> Option<(&str, &str)> {
+        let [term] = &self.node_selector_terms[..] else { return None };
+
+        term.match_fields.iter().chain(&term.match_expressions).find_map(|requirement| {
+            let Requirement { key, operator, values } = requirement;
+            let names_node = ["name", "node", "nodeid"].iter().any(|end| key.ends_with(end));
+            let [value] = &values[..] else { return None };
+            (names_node && operator == "In").then_some((key.as_str(), value.as_str()))
+        })
+    }
+}
