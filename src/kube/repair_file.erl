@@ -22,7 +22,8 @@ repair("segment", Folder) ->
     [ set_aside(File, Folder) || File <- files("{quorum,coordination}/*/*/*.segment", Folder), first_bytes(File) =/= <<"RASG">> ];
 repair("hints", Folder) ->
     Tables = files("{quorum,coordination}/*/meta.dets", Folder) ++ files("msg_stores/vhosts/*/recovery.dets", Folder),
-    [ set_aside(File, Folder) || File <- Tables, dets:is_dets_file(File) =/= true orelse not can_open(File) ];
+    [ set_aside(File, Folder) || File <- Tables, not is_table(File) ],
+    [ rebuild_names(File, Folder) || File <- files("{quorum,coordination}/*/names.dets", Folder), not is_table(File) ];
 repair("member-list", Folder) ->
     %% RabbitMQ writes both lists again from Mnesia's schema, but only if both are missing.
     Lists = files("{cluster_nodes.config,nodes_running_at_shutdown}", Folder),
@@ -124,6 +125,25 @@ first_bytes(File) ->
         {ok, Bytes} -> Bytes;
         eof -> <<>>
     end.
+
+
+%% The table has the folder of each Raft member, and each folder has the name of its member. If two have the same name, the
+%% newer one counts. Source: rabbitmq/ra, `ra_directory`.
+rebuild_names(File, Folder) ->
+    Configs = lists:sort([ {filelib:last_modified(Config), Config} || Config <- files("*/config", filename:dirname(File)) ]),
+    New = filename:join(filename:dirname(Folder), "mqctl-repaired-names"),
+    file:delete(New),
+
+    {ok, Table} = dets:open_file(names, [{file, New}]),
+    [ ok = dets:insert(Table, {Name, Id}) || {_, Config} <- Configs, {ok, [#{id := {Name, _}, uid := Id}]} <- [file:consult(Config)] ],
+    ok = dets:close(Table),
+
+    {ok, _} = file:copy(File, copy_of(File, Folder)),
+    ok = file:rename(New, File).
+
+
+is_table(File) ->
+    dets:is_dets_file(File) =:= true andalso can_open(File).
 
 
 %% RabbitMQ itself repairs a table that was only not closed.

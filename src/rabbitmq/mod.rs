@@ -127,6 +127,9 @@ pub struct BrokerStatus {
     /// The broker has stopped itself because it is in the minority of a network partition.
     #[serde(skip_serializing)]
     pub is_paused: bool,
+    /// The Erlang VM runs without RabbitMQ, as after `rabbitmqctl stop_app`.
+    #[serde(skip_serializing)]
+    pub is_stopped: Option<bool>,
     #[serde(skip_serializing, default = "serving::not_asked")]
     pub serving: Option<serving::Serving>,
     #[serde(skip_serializing)]

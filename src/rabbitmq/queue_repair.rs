@@ -1,5 +1,4 @@
-//! Builds the commands that repair queues without losing a message, and reads which repairs have
-//! failed.
+//! Builds the commands that repair queues, and reads which repairs have failed.
 
 use std::time::Duration;
 
@@ -11,7 +10,8 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::system::process::CommandOutput;
 
-/// A repair on one broker. The variants are in the order in which a plan needs them.
+/// A repair on one broker. The variants are in the order in which a plan needs them. Only those
+/// that empty something lose messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Repair {
@@ -22,8 +22,12 @@ pub enum Repair {
     /// Starts the broker's member of the stream coordinator, or replaces one that has no data.
     StartCoordinator,
     StartVhosts,
+    /// Sets the messages of virtual hosts aside that still do not run, and starts them without.
+    EmptyVhosts,
     /// Starts classic queues and members from their data.
     Start,
+    /// Does the same as `EmptyVhosts` for queues that have no other copy.
+    Empty,
     /// Restarts the broker in its container, unless that would lose messages.
     RestartBroker,
     Elect,
@@ -35,6 +39,10 @@ pub enum Repair {
 }
 
 impl Repair {
+    pub fn empties(self) -> bool {
+        matches!(self, Self::Empty | Self::EmptyVhosts)
+    }
+
     /// Returns the command that runs in `pod`. `names` contains virtual hosts, or pairs of virtual
     /// host and queue.
     pub fn command(

@@ -47,15 +47,15 @@ impl ProbeFailure {
 
 /// Returns the complete newest warning about this pod or volume claim, such as a volume that cannot
 /// be mounted or a Secret that does not exist. Warnings about restarts are skipped, because the
-/// state of the pod shows them.
-pub fn newest_warning(events: &[Event], object: &Metadata) -> Option<String> {
+/// state of the pod shows them. So are those from before `since`, a time in RFC 3339.
+pub fn newest_warning(events: &[Event], object: &Metadata, since: &str) -> Option<String> {
     let warnings = events.iter().filter(|event| {
         let about = &event.involved_object;
         let is_about_object =
             about.name == object.name && about.uid.as_ref().is_none_or(|uid| *uid == object.uid);
         let is_retry = event.reason == "BackOff"
             || matches!(event.message.as_str(), "Error: ErrImagePull" | "Error: ImagePullBackOff");
-        is_about_object && event.r#type == "Warning" && !is_retry
+        is_about_object && event.r#type == "Warning" && !is_retry && event.time() >= since
     });
 
     // A failed probe is usually a consequence, so any other warning is preferred.

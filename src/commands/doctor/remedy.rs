@@ -142,9 +142,15 @@ fn recover_damaged(snapshot: &Snapshot) -> Text {
     let name = &snapshot.profile.name;
     let options = strategy::evaluate_all(&snapshot.evidence, None);
     let recover = mqctl!["recover", name];
+    let can_repair = snapshot.evidence.repairable_files().next().is_some();
 
     match strategy::recommended(&options) {
         Some(best) => with_remark(recover, format!("{}: {}", best.title(), best.risk)),
+        None if snapshot.brokers.len() == 1 && !can_repair => text![
+            "mqctl cannot repair this file: restore the volume from a snapshot; or else lose all \
+             messages: ",
+            mqctl!["rebuild", name]
+        ],
         // Only `recover` reads the volumes of stopped brokers.
         None => with_remark(recover, "reads the volumes, and shows what a repair would lose"),
     }

@@ -284,14 +284,16 @@ impl BrokerSnapshot {
         let pod = &reading.pod.object;
         let status = pod.status.container(&names.container);
         let warning = if reading.pod.exists() {
-            probe_failure::newest_warning(events, &pod.metadata)
+            // What kept a container from starting is overcome once it runs.
+            let started = reading.pod.started.as_deref().filter(|_| reading.pod.is_running());
+            probe_failure::newest_warning(events, &pod.metadata, started.unwrap_or_default())
         } else {
             None
         };
 
         let claim = cluster.claims.iter().find(|claim| claim.metadata.name == reading.claim);
         let claim_warning =
-            claim.and_then(|claim| probe_failure::newest_warning(events, &claim.metadata));
+            claim.and_then(|claim| probe_failure::newest_warning(events, &claim.metadata, ""));
 
         let [log, previous_log] = reading.logs.clone();
         Self {

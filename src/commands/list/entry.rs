@@ -166,7 +166,9 @@ impl Entry {
         profiles: &[LocalProfile],
         verdict_of: impl Fn(&LocalProfile) -> Verdict,
     ) {
-        let has_brokers = self.managed_by == ManagedBy::Profile && self.replicas > 0;
+        // An interrupted command may have left the pods without their StatefulSet.
+        let should_run = self.replicas > 0 || self.state == State::NoStatefulSet;
+        let has_brokers = self.managed_by == ManagedBy::Profile && should_run;
         let profile = find_profile(profiles, &self.namespace, &self.release);
         let Some(profile) = profile.filter(|_| has_brokers) else { return };
 

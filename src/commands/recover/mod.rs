@@ -54,7 +54,7 @@ mod volume_reader;
 /// RELEASE.
 ///
 /// If all brokers run, mqctl repairs queues, members and virtual hosts that do not. These repairs
-/// lose no message.
+/// lose no message, unless you pass --empty-damaged.
 ///
 /// The same command resumes an interrupted recovery. It also restores metadata that is missing
 /// after a failed upgrade to RabbitMQ 4.3.
@@ -63,6 +63,7 @@ mod volume_reader;
 /// means that queues are missing or do not run after the recovery, 69 that the state is unknown,
 /// and 78 that the strategy cannot work.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "flags of the command line")]
 #[command(after_help = "Examples:
   mqctl recover prodmq                                           show the strategies and ask
   mqctl recover prodmq --strategy auto --yes                     recover without a prompt
@@ -95,6 +96,12 @@ pub struct RecoverArgs {
     /// Do not create helper pods to read the volumes of stopped pods
     #[arg(long)]
     pub no_helper_pods: bool,
+    /// Start queues empty that cannot read their files and have no other copy
+    ///
+    /// Applies to classic queues, their virtual hosts, and quorum queues with one member, while all
+    /// brokers run. Their bindings stay, and so do the damaged files.
+    #[arg(long, conflicts_with_all = ["strategy", "evidence_only", "abandon"])]
+    pub empty_damaged: bool,
     /// Give up an interrupted recovery that cannot be finished
     ///
     /// Restores the StatefulSet and starts all brokers without waiting for them. The plan shows
@@ -173,7 +180,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     match verdict {
         Verdict::Unknown => return Ok(print_verdict(context, &outage)),
         _ if outage.readings.evidence.healthy() && is_finished => {
-            return queues::run(context, outage);
+            return queues::run(context, outage, args.empty_damaged);
         }
         Verdict::Healthy | Verdict::Unhealthy => {}
     }

@@ -30,6 +30,11 @@ fn sentence(outage: &Outage) -> String {
         return format!("{pod} cannot start: {}", damage.cause);
     }
 
+    let stopped_by_hand = evidence.pods_where(BrokerEvidence::is_stopped);
+    if !stopped_by_hand.is_empty() {
+        return format!("RabbitMQ was stopped in {}", stopped_by_hand.join(", "));
+    }
+
     let stopped: Vec<&BrokerEvidence> = evidence.nodes.iter().filter(|node| !node.runs).collect();
     if stopped.is_empty() {
         return "the start gate still holds brokers back at their next start".to_owned();

@@ -57,7 +57,10 @@ impl StatusReport<'_> {
     }
 
     pub(super) fn phase(&self) -> Phase {
-        if self.state.stateful_set.is_none() {
+        // An operation may have deleted the StatefulSet for a while, and left the brokers running.
+        let is_interrupted = self.state.unfinished(&self.release.profile).is_some();
+        if self.state.stateful_set.is_none() && !(is_interrupted && self.running().next().is_some())
+        {
             return match self.state.foreign_chart(&self.release.profile) {
                 Some(_) => Phase::OtherChart,
                 None => Phase::NotInstalled,

@@ -14,12 +14,13 @@ evidence(_Input) ->
             true -> [members, raft];
             _ -> [downs, up, tables]
         end,
-    Facts = [ {Field, mqctl_errors:or_null(fun() -> fact(Field) end)} || Field <- [version, running | OfStore] ],
+    Facts = [ {Field, mqctl_errors:or_null(fun() -> fact(Field) end)} || Field <- [version, running, stopped | OfStore] ],
     maps:from_list([{khepri, Khepri} | Facts]).
 
 
 fact(version) -> list_to_binary(rabbit_misc:version());
 fact(running) -> rabbit:is_running();
+fact(stopped) -> mqctl_health:is_stopped();
 fact(downs) -> mnesia_recover:get_mnesia_downs();
 fact(up) -> mnesia:system_info(running_db_nodes);
 fact(tables) -> length(mnesia:system_info(tables));

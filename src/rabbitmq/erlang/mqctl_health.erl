@@ -1,7 +1,7 @@
 %% Whether one broker serves clients, beyond the fact that it runs.
 -module(mqctl_health).
 
--export([serving/0, peers/0, closed_ports/0, raft_role/1, is_other_data/2]).
+-export([serving/0, is_paused/0, is_stopped/0, peers/0, closed_ports/0, raft_role/1, is_other_data/2]).
 
 
 -spec serving() -> map().
@@ -14,6 +14,19 @@ serving() ->
       streamCoordinator => raft_role(rabbit_stream_coordinator),
       otherData => other_data()
      }.
+
+
+%% This process waits for the end of a partition while the broker is in the minority.
+-spec is_paused() -> boolean().
+is_paused() ->
+    is_pid(whereis(rabbit_outside_app_process)).
+
+
+%% Whether the Erlang VM runs without RabbitMQ, and will not start it by itself, as after `rabbitmqctl stop_app`.
+-spec is_stopped() -> boolean().
+is_stopped() ->
+    {Boot, _} = init:get_status(),
+    Boot =:= started andalso rabbit_boot_state:get() =:= stopped andalso not is_paused().
 
 
 %% The members whose Erlang VM answers, and those of them that share the metadata with this broker. RabbitMQ's own list

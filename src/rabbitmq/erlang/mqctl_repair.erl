@@ -1,4 +1,4 @@
-%% Repairs queues and virtual hosts. Each repair tests again that it is needed, and that it loses nothing.
+%% Repairs queues and virtual hosts. Each repair tests again that it is needed. Only those that empty something lose messages.
 -module(mqctl_repair).
 
 -export([repair/1]).
@@ -16,8 +16,9 @@ repair(#{<<"repair">> := Repair, <<"broker">> := Broker, <<"names">> := Names}) 
 
 
 repair(start_vhosts, Wanted, _Job) ->
-    lists:append([ attempt(Name, fun() -> start_vhost(Vhost) end)
-                   || Vhost <- rabbit_vhost:list_names(), Name <- [mqctl_text:from_bytes(Vhost)], is_map_key(Name, Wanted) ]);
+    repair_vhosts(Wanted, fun(Vhost) -> start_vhost(Vhost) end);
+repair(empty_vhosts, Wanted, _Job) ->
+    repair_vhosts(Wanted, fun(Vhost) -> rabbit_vhost_sup_sup:is_vhost_alive(Vhost) orelse empty_vhost(Vhost) end);
 repair(end_maintenance, _Wanted, _Job) ->
     attempt(node(), fun() -> ok = rabbit_maintenance:revive() end);
 repair(open_listeners, _Wanted, _Job) ->
@@ -34,6 +35,11 @@ repair(Repair, Wanted, #{broker := Broker} = Job) ->
     Repair =:= delete andalso lists:member(Broker, nodes()) andalso mqctl_errors:fail("the broker runs again"),
     lists:append([ attempt(Name, fun() -> repair_queue(Repair, mqctl_queues:type(Queue), Queue, Job) end)
                    || Queue <- mqctl_queues:shared(), [_, Name] = Names <- [mqctl_queues:names(Queue)], is_map_key(Names, Wanted) ]).
+
+
+repair_vhosts(Wanted, Repair) ->
+    lists:append([ attempt(Name, fun() -> Repair(Vhost) end)
+                   || Vhost <- rabbit_vhost:list_names(), Name <- [mqctl_text:from_bytes(Vhost)], is_map_key(Name, Wanted) ]).
 
 
 attempt(Name, Repair) ->
@@ -64,6 +70,14 @@ repair_queue(start, quorum, Queue, Job) ->
 repair_queue(start, stream, _Queue, _Job) ->
     %% The coordinator starts the members of streams.
     [ catch ra:restart_server(coordination, {rabbit_stream_coordinator, Broker}) || Broker <- [node() | nodes()] ];
+repair_queue(empty, classic, Queue, _Job) ->
+    is_alive(Queue) orelse empty_classic_queue(Queue);
+repair_queue(empty, quorum, Queue, Job) ->
+    mqctl_queues:members(Queue) =:= [node()] orelse mqctl_errors:fail("the queue has other members"),
+
+    %% A member that was just started ends when it reaches the damage.
+    soon(fun() -> not runs_here(quorum, Queue) orelse has_leader(quorum, Queue) end, Job),
+    runs_here(quorum, Queue) orelse empty_quorum_queue(Queue, Job);
 repair_queue(elect, quorum, Queue, Job) ->
     ra:trigger_election(server(Queue, Job));
 repair_queue(elect, stream, Queue, Job) ->
@@ -102,6 +116,40 @@ repair_queue(add, stream, Queue, #{broker := Broker} = Job) ->
                         end
                 end,
     mqctl_errors:retry(HasMember, 120).
+
+
+empty_vhost(Vhost) ->
+    set_aside(rabbit_vhost:msg_store_dir_path(Vhost)),
+    start_vhost(Vhost).
+
+
+%% Source of the folder's name: RabbitMQ, `rabbit_classic_queue_index_v2`.
+empty_classic_queue(Queue) ->
+    {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
+    <<Hash:128>> = erlang:md5([<<"queue">>, Vhost, Name]),
+    set_aside(filename:join([rabbit_vhost:msg_store_dir_path(Vhost), "queues", integer_to_list(Hash, 36)])),
+    start_classic_queue(Queue).
+
+
+%% RabbitMQ starts a member that it does not find as a new one.
+empty_quorum_queue(Queue, Job) ->
+    {Name, _} = Server = server(Queue, Job),
+    [ set_aside(ra_env:server_data_dir(quorum_queues, Id)) || Id <- [ra_directory:uid_of(quorum_queues, Name)], Id =/= undefined ],
+    ra:force_delete_server(quorum_queues, Server),
+
+    {resource, Vhost, queue, _} = amqqueue:get_name(Queue),
+    rabbit_quorum_queue:recover(Vhost, [Queue]),
+    ra:trigger_election(Server).
+
+
+set_aside(Folder) ->
+    Time = integer_to_list(erlang:system_time(second)),
+    Copy = filename:join([filename:dirname(mqctl_versions:data_folder()), "mqctl-copy-of-damaged-files", Time, filename:basename(Folder)]),
+    ok = filelib:ensure_dir(Copy),
+    case file:rename(Folder, Copy) of
+        ok -> ok;
+        {error, enoent} -> ok
+    end.
 
 
 %% The same calls as in the boot of a broker after a crash: the queue checks its files.

@@ -7,7 +7,7 @@
 -spec read(map()) -> map().
 read(#{<<"details">> := Details} = Input) ->
     IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
-    Always = [node, version, khepri, members, isPaused, alarms, memory, memoryLimit, watermark, diskFree, diskLimit, uptime],
+    Always = [node, version, khepri, members, isPaused, isStopped, alarms, memory, memoryLimit, watermark, diskFree, diskLimit, uptime],
     Credentials = [authBackends, cookie, cookieFile, login],
     WhileRunning = [flagsOff, users, serving | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
 
@@ -26,13 +26,16 @@ fact(khepri, _) ->
 fact(members, _) ->
     lists:sort(mqctl_versions:members());
 fact(isPaused, _) ->
-    %% This process waits for the end of a partition while the broker is in the minority.
-    is_pid(whereis(rabbit_outside_app_process));
+    mqctl_health:is_paused();
+fact(isStopped, _) ->
+    mqctl_health:is_stopped();
 fact(serving, _) ->
     mqctl_health:serving();
 fact(alarms, _) ->
     [ list_to_binary(io_lib:format("~0p", [Alarm])) || Alarm <- rabbit:alarms() ];
 fact(memory, _) ->
+    %% Without the monitor, the call would write a warning into the broker's log.
+    true = is_pid(whereis(vm_memory_monitor)),
     integer(vm_memory_monitor:get_process_memory());
 fact(memoryLimit, _) ->
     integer(vm_memory_monitor:get_total_memory());

@@ -279,7 +279,9 @@ impl<'a> Event<'a> {
             return Some(Complaint { stamp, is_refusal: true, user, text });
         }
 
-        let is_severe = first.is_error() || stamp.contains("[warn");
+        // Mnesia prints past the logger.
+        let is_of_mnesia = !first.has_stamp() && first.message.starts_with("Mnesia(");
+        let is_severe = first.is_error() || stamp.contains("[warn") || is_of_mnesia;
         is_severe.then(|| Complaint {
             stamp,
             is_refusal: false,

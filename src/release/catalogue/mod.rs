@@ -82,6 +82,10 @@ pub enum Origin {
     Broker,
     /// The same log. The message only explains a finding with its code, as it may be overcome.
     State,
+    /// The same log. The start has dropped data that it could not read.
+    Loss,
+    /// The same, for data that other brokers have too.
+    LossOfCopy,
     /// The reason why a running broker has closed a connection or a channel.
     Client,
     /// Any text that is pasted into `explain`. `doctor` reads the fact itself.

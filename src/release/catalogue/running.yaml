@@ -126,6 +126,69 @@
   source: RabbitMQ documentation, Troubleshooting TLS
   example: 'TLS server: In state certify received CLIENT ALERT: Fatal - Certificate Expired'
 
+- cause: the metadata store or the stream coordinator has started empty; its file coordination/*/*/config was damaged
+  code: DATA-LOST
+  origin: loss-of-copy
+  patterns:
+    - 'pre_init failed to read config file for UId ''RABBIT'
+  fix: restore the volume from a snapshot; or else, for queues and users without their messages
+  run: mqctl definitions import {name} --file BACKUP
+  risk: the messages of all queues may be lost already
+  source: seen with RabbitMQ 4.3.6
+  example: 'pre_init failed to read config file for UId ''RABBITVCMSPIMFEFJ7'', Err parsing'
+
+- cause: Mnesia has started without its damaged table {table}
+  code: DATA-LOST
+  origin: loss-of-copy
+  patterns:
+    - 'Mnesia\(\S+\): Data may be missing, Corrupt logfile deleted: "\S*/(?<table>\w+)\.DC[DL]"'
+  fix: restore the volume from a snapshot; or else
+  run: mqctl definitions import {name} --file BACKUP
+  risk: what this table contained is lost already
+  source: seen with RabbitMQ 4.0.5
+  example: 'Mnesia(''rabbit@q-0''): Data may be missing, Corrupt logfile deleted: "/data/rabbit@q-0/rabbit_user_permission.DCD", {not_a_log_file,'
+
+- cause: a quorum queue has started empty, because its files were damaged or missing
+  code: DATA-LOST
+  origin: loss-of-copy
+  patterns:
+    - 'Quorum queue recovery: configured member of .* was not found on this node'
+  fix: publish its messages again, and check the storage
+  risk: its messages are lost already
+  source: seen with RabbitMQ 4.3.6
+  example: 'Quorum queue recovery: configured member of queue ''q'' in vhost ''/'' was not found on this node. Starting member as a new one.'
+
+- cause: a classic queue has dropped persistent messages that it did not find in its store
+  code: DATA-LOST
+  origin: loss
+  patterns:
+    - 'Queue .* in vhost .* dropped [1-9][0-9]*/[0-9]+/[0-9]+ persistent messages'
+  fix: publish them again, and check the storage below msg_stores/
+  risk: they are lost already; after a mere crash, no publisher had a confirm for them
+  source: seen with RabbitMQ 4.3.6
+  example: 'Queue q in vhost / dropped 100/0/0 persistent messages and 0 transient messages after unclean shutdown'
+
+- cause: the broker may not read a file below msg_stores/; correct its owner or mode, and nothing is lost
+  code: STOPPED-Q
+  origin: state
+  patterns:
+    - '\{unable_to_scan_file, ?"[\w.]+", ?eacces\}'
+    - 'msg_stores/\S*", ?eacces'
+  run: mqctl recover {name}
+  risk: none
+  source: seen with RabbitMQ 4.3.6
+  example: '{badmatch,{error,{unable_to_scan_file,"0.rdq",eacces}}}'
+
+- cause: the file {file} is damaged
+  code: QQ-LEADERLESS
+  origin: state
+  patterns:
+    - 'exit: ?\{ra_log_segment_crc_check_failure,[0-9, {}]+(<<)?"/\S*/(?<file>quorum/[\w@./-]+)"'
+  run: mqctl recover {name}
+  risk: none
+  source: seen with RabbitMQ 4.0.5 and 4.3.6
+  example: 'Reason for termination = exit:{ra_log_segment_crc_check_failure,2,{1,747953,6222,1043541355},"/data/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/00000001.segment"}'
+
 - cause: the message store of a virtual host does not start; a file below msg_stores/ may be damaged
   code: STOPPED-Q
   origin: state
@@ -198,8 +261,8 @@
   example: Cannot forward any dead-letter messages from source queue 'q' in vhost '/' because its configured dead-letter-exchange exchange 'x' in vhost '/' does not exist.
 
 - cause: a classic queue has deleted a damaged file of its index
-  code: BROKER-WARNING
-  origin: broker
+  code: DATA-LOST
+  origin: loss
   patterns:
     - Deleting invalid v2 segment file
   fix: publish the missing messages again, and check the storage

@@ -64,7 +64,7 @@
   code: DAMAGED-DATA
   origin: start
   patterns:
-    - '\{(not_a_dets_file|format_8_no_longer_supported|premature_eof), ?"(?<file>/[\w@./-]+/(meta|recovery)\.dets)"'
+    - '\{(not_a_dets_file|format_8_no_longer_supported|premature_eof), ?"(?<file>/[\w@./-]+/(meta|names|recovery)\.dets)"'
   run: mqctl recover {name}
   computed: recover-damaged
   file: hints

@@ -60,6 +60,21 @@ impl ExpectedHealth {
 }
 
 impl<'a> Health<'a> {
+    pub(super) fn stopped_by_hand(&self) -> Option<Finding> {
+        let stopped = self.answers.iter().filter(|(_, answer)| answer.is_stopped == Some(true));
+        let pods: Vec<&str> = stopped.map(|(pod, _)| *pod).collect();
+        if pods.is_empty() {
+            return None;
+        }
+
+        let title = format!("RabbitMQ was stopped in {}", pods.join(", "));
+        let finding = Finding::error(ErrorCode::AppStopped, title)
+            .subjects(pods)
+            .evidence("only the Erlang VM runs, as after `rabbitmqctl stop_app`")
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "starts it again"));
+        Some(finding)
+    }
+
     /// Source: RabbitMQ documentation, Upgrades, "Maintenance Mode".
     pub(super) fn in_maintenance(&self) -> Option<Finding> {
         let pods = self.pods_where(|serving| serving.in_maintenance);

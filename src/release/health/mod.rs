@@ -79,6 +79,7 @@ impl<'a> Health<'a> {
         problems.extend(self.partition());
         problems.extend(self.hanging_brokers());
 
+        problems.extend(self.stopped_by_hand());
         problems.extend(self.in_maintenance());
         problems.extend(self.closed_listeners());
         problems.extend(self.other_data());

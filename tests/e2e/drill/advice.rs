@@ -119,6 +119,10 @@ impl Advised {
             loss.newest |=
                 strategy.contains("what only they knew") || strategy.contains("from the damage on");
         }
+
+        for line in self.transcript.lines().filter(|line| line.contains("that lose all messages")) {
+            loss.emptied.extend(line.split('`').skip(1).step_by(2).map(str::to_owned));
+        }
         loss
     }
 }

@@ -42,6 +42,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(super) struct Loss {
     /// The pods whose classic queues lose all their messages.
     pub(super) classic_queues_of: BTreeSet<String>,
+    /// Further queues that lose all their messages.
+    pub(super) emptied: BTreeSet<String>,
     /// Whether anything that was confirmed after the fault began may be lost, too.
     pub(super) newest: bool,
     /// Whether all messages are lost, as in a rebuild.
@@ -198,6 +200,7 @@ impl Ledger {
 
         let is_announced = |number: u64| {
             let is_covered = loss.all_messages
+                || loss.emptied.contains(queue)
                 || loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
                 || (loss.newest && number > book.last_before_fault);
             is_covered && number <= book.last_before_audit

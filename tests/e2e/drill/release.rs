@@ -97,6 +97,7 @@ impl Release {
 
         let announced = self.advised.announced_loss();
         if announced.classic_queues_of != may_lose.classic_queues_of
+            || announced.emptied != may_lose.emptied
             || announced.all_messages != may_lose.all_messages
         {
             broken.push(format!(
@@ -144,9 +145,9 @@ impl Release {
     fn follow_advice(&mut self) -> Result<(), Value> {
         loop {
             let report = self.settled_report();
-            // No command undoes the loss of a volume, so that finding stays.
-            let problem =
-                problems(&report).into_iter().find(|finding| finding["code"] != "VOLUME-REPLACED");
+            // No command undoes a loss, so those findings stay. The ledger checks what is lost.
+            let is_loss = |code: &Value| code == "VOLUME-REPLACED" || code == "DATA-LOST";
+            let problem = problems(&report).into_iter().find(|finding| !is_loss(&finding["code"]));
             if problem.is_none() && report["healthy"] == true {
                 return Ok(());
             }

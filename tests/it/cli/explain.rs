@@ -316,6 +316,8 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Partition
         | ErrorCode::NodeLost
         | ErrorCode::NodeWarning
+        | ErrorCode::AppStopped
+        | ErrorCode::DataLost
         | ErrorCode::Frozen
         | ErrorCode::Maintenance
         | ErrorCode::Listener

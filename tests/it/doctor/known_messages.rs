@@ -89,6 +89,23 @@ fn a_virtual_host_that_runs_again_is_no_finding() {
     assert_eq!(crash.codes(), [ErrorCode::BrokerWarning]);
 }
 
+#[test]
+fn reports_data_that_a_start_has_dropped_unless_peers_have_it() {
+    let mut scenario = recorded("healthy-khepri");
+    scenario.logs[0] += &format!("\n{}", log("dropped-data"));
+    assert_eq!(scenario.codes(), [ErrorCode::DataLost]);
+    assert!(scenario.page().contains("a classic queue has dropped persistent messages"));
+
+    scenario.replicas = 1;
+    scenario.object("StatefulSet", "rmq")["spec"]["replicas"] = json!(1);
+    scenario.gone(1);
+    scenario.gone(2);
+    let page = scenario.page();
+    for words in ["the metadata store or", "table rabbit_user_permission", "a quorum queue has"] {
+        assert!(page.contains(words), "{words}: {page}");
+    }
+}
+
 /// Installs a release whose last broker logs this at two starts.
 fn install_with_two_starts(log: &str) -> Transcript {
     let pod = |started: &str| -> Value {

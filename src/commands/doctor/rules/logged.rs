@@ -4,12 +4,16 @@ use crate::commands::doctor::finding::{Finding, Layer};
 use crate::commands::doctor::remedy;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::commands::recover::evidence::last_run;
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::log::events;
 use crate::rabbitmq::log::trusted::{self, Complaint};
 use crate::release::catalogue::{self, Match, Origin};
 use crate::system::units::count;
 
 /// Seconds for which a message counts. A problem that still exists is logged again.
 const RECENT: i64 = 600;
+/// Seconds for which the losses of a start are reported.
+const DAY: i64 = 86400;
 /// The maximum number of characters that are quoted of a message.
 const LONGEST_QUOTE: usize = 300;
 
@@ -51,20 +55,31 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
 }
 
 fn occurrences<'a>(snapshot: &Snapshot, broker: &'a BrokerSnapshot) -> Vec<Occurrence<'a>> {
+    let log = &broker.untrusted_logs[0];
+    let losses: &[Origin] = match (broker.runs_for(snapshot) < DAY, snapshot.brokers.len()) {
+        (true, 1) => &[Origin::Loss, Origin::LossOfCopy],
+        (true, _) => &[Origin::Loss],
+        (false, _) => &[],
+    };
+
     let mut occurrences = Vec::new();
-    for Complaint { stamp, is_refusal, user, text } in
-        trusted::complaints(&broker.untrusted_logs[0])
-    {
+    for Complaint { stamp, is_refusal, user, text } in trusted::complaints(log) {
         let is_recent = last_run::time(&stamp).is_some_and(|time| snapshot.now.0 - time.0 < RECENT);
-        let origins: &[Origin] = match (is_refusal, is_recent) {
-            (true, true) => &[Origin::Client],
-            (true, false) => &[],
-            (false, true) => &[Origin::Broker, Origin::State],
-            (false, false) => &[Origin::State],
+        let origins = match (is_refusal, is_recent) {
+            (true, true) => vec![Origin::Client],
+            (true, false) => Vec::new(),
+            (false, true) => [losses, &[Origin::Broker]].concat(),
+            (false, false) => losses.to_vec(),
         };
-        if let Some(found) = catalogue::find_at_start(origins, &text) {
+        if let Some(found) = catalogue::find_at_start(&origins, &text) {
             occurrences.push(Occurrence { broker, user, found });
         }
+    }
+
+    // The reason of a crash is in the middle of its report. It is only quoted, and decides nothing.
+    for error in events::errors(log) {
+        let found = catalogue::find(&[Origin::State], &[error]);
+        occurrences.extend(found.map(|found| Occurrence { broker, user: None, found }));
     }
     occurrences
 }
@@ -75,8 +90,10 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
 
     let mut pods: Vec<&str> = group.iter().map(|occurrence| occurrence.broker.name()).collect();
     pods.dedup();
-    let mut frequency =
-        format!("{} in the last {} minutes", count(group.len(), "time"), RECENT / 60);
+    let mut frequency = count(group.len(), "time");
+    if message.code != ErrorCode::DataLost {
+        frequency += &format!(" in the last {} minutes", RECENT / 60);
+    }
     if let Some(user) = user {
         frequency += &format!(", last by the user `{user}`");
     }

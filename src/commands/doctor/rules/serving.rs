@@ -12,11 +12,12 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     for problem in &snapshot.problems {
         let (layer, may_end_by_itself) = match problem.code {
             ErrorCode::NodeLost => (Layer::Scheduling, false),
-            ErrorCode::Frozen | ErrorCode::Partition => (Layer::Cluster, false),
-            ErrorCode::MetadataStore => (Layer::Cluster, true),
-            ErrorCode::OtherData | ErrorCode::Maintenance | ErrorCode::Listener => {
-                (Layer::Broker, false)
+            ErrorCode::AppStopped => (Layer::Boot, false),
+            ErrorCode::Frozen | ErrorCode::Partition | ErrorCode::Maintenance => {
+                (Layer::Cluster, false)
             }
+            ErrorCode::MetadataStore => (Layer::Cluster, true),
+            ErrorCode::OtherData | ErrorCode::Listener => (Layer::Broker, false),
             ErrorCode::StreamCoordinator => (Layer::Broker, true),
             ErrorCode::NoEndpoints => (Layer::Access, false),
             _ => continue,

@@ -229,6 +229,9 @@ pub struct RaftPosition {
 pub struct VmReport {
     pub version: Option<String>,
     pub running: Option<bool>,
+    /// RabbitMQ was stopped within the VM, and does not start by itself.
+    #[serde(skip_serializing)]
+    pub stopped: Option<bool>,
     pub khepri: Option<bool>,
     /// The peers that Mnesia itself considers to have stopped earlier.
     pub downs: Option<Vec<String>>,

@@ -175,6 +175,11 @@ impl BrokerEvidence {
         self.waits_for_tables() || (has_khepri && self.phase == Some(BootPhase::MetadataStore))
     }
 
+    /// Whether the Erlang VM runs without RabbitMQ, as after `rabbitmqctl stop_app`.
+    pub fn is_stopped(&self) -> bool {
+        self.reading.as_ref().and_then(|reading| reading.vm.as_ref()?.stopped) == Some(true)
+    }
+
     pub fn has_upgrade_lock(&self) -> bool {
         self.reading.as_ref().is_some_and(|reading| reading.upgrade_lock)
     }

@@ -8,6 +8,7 @@ use crate::engine::Impact;
 use crate::engine::Step;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::recovery;
+use crate::release::catalogue::FileKind;
 
 impl Recovery<'_> {
     /// Returns the steps that repair the volumes. They come before the step that waits for these
@@ -55,6 +56,13 @@ impl Recovery<'_> {
                     Step::new(Impact::Destructive, title, "copies the broker's folder first")
                         .effects(vec![format!("the repair loses {loss}")]),
                     recovery::copy_folder(base, &broker) + &repair,
+                ),
+                None if file == FileKind::FeatureFlags && self.names.pods.len() == 1 => (
+                    Step::changes(title, "keeps a copy of the file").effects(vec![
+                        "only the required feature flags stay on; `upgrade` enables the others"
+                            .to_owned(),
+                    ]),
+                    repair,
                 ),
                 None => (Step::changes(title, "keeps a copy of the file"), repair),
             };

@@ -1,6 +1,7 @@
 //! Starts all brokers at once, and recreates the pods that cannot start by themselves.
 
 use super::Recovery;
+use crate::commands::recover::evidence::BrokerEvidence;
 use crate::engine::Step;
 use crate::kube::{kubectl, recovery};
 use crate::release::state::PodState;
@@ -44,17 +45,21 @@ impl Recovery<'_> {
             // Brokers that could not find each other do not try again.
             let is_isolated =
                 self.state.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
-            pod.needs_recreation() || is_isolated || self.needs_repair(&pod.name)
+            pod.needs_recreation() || is_isolated || self.needs_new_start(&pod.name)
         });
         if pods.is_empty() {
             return None;
         }
 
         let list = pods.join(", ");
-        let step = Step::changes(format!("recreate {list}"), "ends their back-off; volumes stay")
+        let step = Step::changes(format!("recreate {list}"), "starts their brokers; volumes stay")
             .run(recovery::delete_pods_and_wait(self.target, &pods))
             .done(format!("{list} recreated"));
         Some(step)
+    }
+
+    fn needs_new_start(&self, pod: &str) -> bool {
+        self.needs_repair(pod) || self.evidence.node(pod).is_some_and(BrokerEvidence::is_stopped)
     }
 
     fn scale_up(&self) -> Step {
@@ -75,7 +80,7 @@ impl Recovery<'_> {
         self.recreate_statefulset(step, &self.desired, |pod| {
             can_continue
                 && matches!(pod.state, PodState::Booting(_))
-                && !self.needs_repair(&pod.name)
+                && !self.needs_new_start(&pod.name)
         })
     }
 }

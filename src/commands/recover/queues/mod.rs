@@ -27,7 +27,7 @@ pub(crate) mod repair;
 const QUEUE_CODES: [ErrorCode; 3] =
     [ErrorCode::QqLeaderless, ErrorCode::QqMembers, ErrorCode::StoppedQ];
 
-pub(crate) fn run(context: &Context, mut outage: Outage) -> Result<ExitCode> {
+pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Result<ExitCode> {
     let Outage { release, state, .. } = &outage;
     let pods = &release.names.pods;
 
@@ -45,8 +45,8 @@ pub(crate) fn run(context: &Context, mut outage: Outage) -> Result<ExitCode> {
     };
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let Some(plan) = repair_queues(release, state, &cluster, &outage.health.answers, timeout)?
-    else {
+    let answers = &outage.health.answers;
+    let Some(plan) = repair_queues(release, state, &cluster, answers, may_empty, timeout)? else {
         return Ok(print_verdict(context, &outage));
     };
 

@@ -1,4 +1,5 @@
-//! Plans the repair of queues that do not run although all brokers do. No step can lose a message.
+//! Plans the repair of queues that do not run although all brokers do. No step can lose a message,
+//! unless the user asks to empty what does not start.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use super::check::WaitForQueueLeaders;
 use super::repair::{RepairQueues, VerifyQueues};
 use crate::engine::ExpectedHealth;
 use crate::engine::health::VerifyHealth;
-use crate::engine::{Condition, Plan, Step};
+use crate::engine::{Condition, Impact, Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -32,6 +33,8 @@ pub struct QueueCheck {
     pub profile: String,
     /// The pods that the release has or should have.
     pub pods: Vec<String>,
+    /// Whether queues may start without their messages.
+    pub may_empty: bool,
 }
 
 /// The subjects of each repair on each broker.
@@ -69,9 +72,10 @@ pub fn repair_queues(
     state: &ClusterState,
     cluster: &ClusterQueues,
     answers: &[BrokerStatus],
+    may_empty: bool,
     timeout: Duration,
 ) -> Result<Option<Plan>, Failure> {
-    let check = QueueCheck::new(release, state);
+    let check = QueueCheck { may_empty, ..QueueCheck::new(release, state) };
     let repairs = check.repairs(cluster, answers);
     if repairs.is_empty() {
         let headline = "mqctl cannot repair these queues without a loss";
@@ -91,7 +95,10 @@ pub fn repair_queues(
         let pod = pod_of(broker);
         let op = subjects.command(repair, broker, &release.target, timeout);
         let mut step = describe_repair(repair, &pod).action(RepairQueues(op));
-        if !subjects.names.is_empty() {
+        if repair.empties() {
+            step.impact = Impact::Destructive;
+            step = step.effects(vec![loss_of_emptying(repair, broker, &subjects, &faults)]);
+        } else if !subjects.names.is_empty() {
             step = step.notes([named(&subjects.names)]);
         }
         if repair == Repair::RestartBroker {
@@ -119,7 +126,8 @@ pub fn repair_queues(
 
 impl QueueCheck {
     pub fn new(release: &Release, state: &ClusterState) -> Self {
-        Self { profile: release.profile.name.clone(), pods: state.expected_pods(&release.names) }
+        let pods = state.expected_pods(&release.names);
+        Self { profile: release.profile.name.clone(), pods, may_empty: false }
     }
 
     /// Returns whether a repair can still change something.
@@ -138,10 +146,11 @@ impl QueueCheck {
         }
 
         for stopped in &cluster.stopped_vhosts {
-            let subjects =
-                repairs.entry((Repair::StartVhosts, stopped.broker.as_str())).or_default();
-            subjects.names.push(format!("`{}`", stopped.vhost));
-            subjects.keys.push(json!(stopped.vhost));
+            for repair in [Repair::StartVhosts, Repair::EmptyVhosts] {
+                let subjects = repairs.entry((repair, stopped.broker.as_str())).or_default();
+                subjects.names.push(format!("`{}`", stopped.vhost));
+                subjects.keys.push(json!(stopped.vhost));
+            }
         }
 
         for fault in queue_faults::find(cluster, &self.pods).iter().filter(|fault| fault.can_run())
@@ -152,6 +161,8 @@ impl QueueCheck {
                 subjects.keys.push(json!([fault.queue.vhost, fault.queue.name]));
             }
         }
+
+        repairs.retain(|(repair, _), _| self.may_empty || !repair.empties());
         repairs
     }
 
@@ -189,7 +200,15 @@ impl QueueCheck {
         };
 
         let message = format!("{headline}\n  {}", lines.join("\n  "));
-        let mut failure = Failure::new(kind, message).code(code).hint(hint);
+        let failure = Failure::new(kind, message).code(code);
+        let with_loss = Self { may_empty: true, ..self.clone() }.repairs(cluster, &[]);
+        if !self.may_empty && with_loss.keys().any(|(repair, _)| repair.empties()) {
+            let cost = "starts them without their messages, and keeps their files";
+            let empty = mqctl!["recover", self.profile, "--empty-damaged"].comment(cost);
+            return Some(failure.hint(empty).hint(hint));
+        }
+
+        let mut failure = failure.hint(hint);
         if unusable.is_some() {
             let cost = "the last resort: keeps the definitions, loses all messages";
             failure = failure.hint(mqctl!["rebuild", self.profile].comment(cost));
@@ -215,6 +234,12 @@ fn repairs_of<'a>(fault: &QueueFault<'a>) -> Vec<(Repair, &'a str)> {
         repairs.extend(needed.iter().map(|repair| (*repair, broker)));
     }
 
+    if let [(broker, Cause::ProcessStopped)] = fault.absent[..]
+        && queue.members.len() == 1
+        && queue.kind != QueueType::Stream
+    {
+        repairs.push((Repair::Empty, broker));
+    }
     if queue.state() == QueueState::Leaderless {
         repairs.extend(queue.online.first().map(|broker| (Repair::Elect, broker.as_str())));
     }
@@ -222,8 +247,30 @@ fn repairs_of<'a>(fault: &QueueFault<'a>) -> Vec<(Repair, &'a str)> {
     repairs
 }
 
+fn loss_of_emptying(
+    repair: Repair,
+    broker: &str,
+    subjects: &Subjects,
+    faults: &[QueueFault<'_>],
+) -> String {
+    let queues = if repair == Repair::EmptyVhosts {
+        let stopped = (broker, Cause::VhostStopped);
+        let in_vhosts = faults.iter().filter(|fault| fault.absent.contains(&stopped));
+        &in_vhosts.map(|fault| format!("`{}`", fault.queue)).collect()
+    } else {
+        &subjects.names
+    };
+
+    if queues.is_empty() {
+        return format!("{} has no classic queue there", pod_of(broker));
+    }
+    format!("queues that lose all messages unless they start ({}): {}", queues.len(), named(queues))
+}
+
 /// The step of a repair, still without its action.
 fn describe_repair(repair: Repair, pod: &str) -> Step {
+    const KEEPS_FILES: &str = "if they did not start; files stay in mqctl-copy-of-damaged-files";
+
     let (title, detail) = match repair {
         Repair::EndMaintenance => ("end the maintenance of", "opens its listeners"),
         Repair::OpenListeners => {
@@ -235,6 +282,8 @@ fn describe_repair(repair: Repair, pod: &str) -> Step {
         }
         Repair::StartVhosts => ("start virtual hosts on", "with their classic queues"),
         Repair::Start => ("start queues on", "from their data on its volume"),
+        Repair::EmptyVhosts => ("empty virtual hosts on", KEEPS_FILES),
+        Repair::Empty => ("empty queues on", KEEPS_FILES),
         Repair::RestartBroker => {
             ("restart the broker in", "moves its leaders first; disconnects its clients")
         }

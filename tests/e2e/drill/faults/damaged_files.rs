@@ -2,7 +2,7 @@
 
 use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
-use crate::harness::outage::halt;
+use crate::harness::outage::{eval, halt};
 use crate::harness::setup::Setup;
 
 const DATA: &str = "/var/lib/rabbitmq/mnesia";
@@ -35,6 +35,24 @@ pub(super) fn rows() -> Vec<Fault> {
         repaired("the hints of the quorum queues are zeroed", ONE_BROKER, |release| {
             zero(release, "rabbit@*/quorum/*/meta.dets");
         }),
+        repaired("the names of the Raft members are zeroed", ONE_BROKER, |release| {
+            zero(release, "rabbit@*/quorum/*/names.dets rabbit@*/coordination/*/names.dets");
+        }),
+        Fault {
+            evidence: &[".segment is damaged"],
+            emptied: &["quorum"],
+            ..Fault::new(
+                "a segment of the only broker is cut off",
+                ONE_BROKER,
+                cut_segment,
+                "QQ-LEADERLESS",
+            )
+        },
+        Fault {
+            evidence: &["may not read a file below msg_stores/"],
+            emptied: &["classic.mq-0"],
+            ..Fault::new("the message store is unreadable", ONE_BROKER, forbid_store, "STOPPED-Q")
+        },
         Fault {
             evidence: &["schema.DAT", "give up the data of mq-2"],
             lost_volumes: &[2],
@@ -88,6 +106,16 @@ fn overwrite_a_message(release: &mut Release) {
         offset=$(grep -abo ledger "$file" | tail -n 3 | head -n 1 | cut -d : -f 1)
         printf ZZZZZZ | dd of="$file" bs=1 seek="$offset" conv=notrunc status=none"#;
     damage(release, script);
+}
+
+fn cut_segment(release: &mut Release) {
+    release.ledger.write_through("mq-0");
+    eval(&release.world, "mq-0", "ra_log_wal:force_roll_over(ra_log_wal), timer:sleep(2000).");
+    damage(release, "truncate -s -100 rabbit@*/quorum/*/*/*.segment");
+}
+
+fn forbid_store(release: &mut Release) {
+    damage(release, "chmod 000 rabbit@*/msg_stores/vhosts/*/msg_store_persistent");
 }
 
 /// The lock matters only while a step of the upgrade is missing. This one changes no data.

@@ -9,13 +9,10 @@ use crate::harness::world::{NAME, World};
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
-        Fault {
-            ..Fault::new("Helm was killed long ago", ONE_BROKER, pending_release, "HELM-PENDING")
-        },
+        Fault::new("Helm was killed long ago", ONE_BROKER, pending_release, "HELM-PENDING"),
         Fault {
             repair: Some(|release| {
-                change_pod(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}));
-                roll_out_from(release, 0);
+                change_all_pods(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}));
             }),
             evidence: &["mq-2 finds no address for mq-"],
             ..Fault::new("the name server is down, Khepri", ON_KHEPRI, no_name_server, "DNS")
@@ -64,17 +61,18 @@ fn change_pod(release: &mut Release, spec: &Value) {
     ]);
 }
 
-/// Keeps a changed template away from the pods below this ordinal.
-fn roll_out_from(release: &Release, ordinal: u32) {
-    let patch = json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": ordinal}}}});
-    release.world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch.to_string()]);
+/// Ends all brokers within a second, without their preStop hooks.
+fn change_all_pods(release: &Release, spec: &Value) {
+    let namespace = &release.world.namespace;
+    let patch = json!({"spec": {"template": {"spec": spec}}}).to_string();
+    namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch]);
+    namespace.kubectl(&["delete", "pods", "--all", "--grace-period", "1"]);
 }
 
+/// One broker alone would become ready, because the others connect to it.
 fn no_name_server(release: &mut Release) {
-    // The last broker becomes ready if the others connect to it. The fault must not reach them
-    // then.
-    roll_out_from(release, 2);
-    change_pod(release, &json!({"dnsPolicy": "None", "dnsConfig": {"nameservers": ["127.0.0.1"]}}));
+    let spec = json!({"dnsPolicy": "None", "dnsConfig": {"nameservers": ["127.0.0.1"]}});
+    change_all_pods(release, &spec);
 }
 
 fn other_domain(release: &mut Release) {
@@ -118,6 +116,9 @@ fn killed_rotation(release: &mut Release) {
 
 /// Rewrites the last record of Helm, so that it tells of an upgrade that began years ago.
 fn pending_release(release: &mut Release) {
+    release.world.set_field("/values/service", json!({"annotations": {"drill": "upgraded"}}));
+    release.world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+
     let world = &release.world;
     let secret = format!("secret/sh.helm.release.v1.mq.v{}", world.releases()[0].1);
     let rewrite = r#"kubectl --namespace "$0" get "$1" --output 'jsonpath={.data.release}' | base64 -d | base64 -d | gunzip |

@@ -52,6 +52,8 @@ pub(super) struct Fault {
     /// The ordinals of the brokers whose volumes are gone. mqctl must announce the loss of their
     /// classic queues.
     pub(super) lost_volumes: &'static [u32],
+    /// The queues that must be emptied.
+    pub(super) emptied: &'static [&'static str],
     /// Whether messages from after the beginning of the fault may be lost, although no volume is.
     pub(super) loses_newest: bool,
     /// Whether the only way out is a rebuild, which loses all messages.
@@ -81,6 +83,7 @@ impl Fault {
             remedy: None,
             says: &[],
             lost_volumes: &[],
+            emptied: &[],
             loses_newest: false,
             needs_rebuild: false,
             leaves_whole: true,
@@ -94,7 +97,8 @@ impl Fault {
         let classic_queues_of =
             self.lost_volumes.iter().map(|ordinal| world.pod(*ordinal).to_owned()).collect();
         let newest = self.loses_newest || 2 * self.lost_volumes.len() > world.brokers().len();
-        Loss { classic_queues_of, newest, all_messages: self.needs_rebuild }
+        let emptied = self.emptied.iter().map(|queue| (*queue).to_owned()).collect();
+        Loss { classic_queues_of, emptied, newest, all_messages: self.needs_rebuild }
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) fn rows() -> Vec<Fault> {
                 "queues of each type crash, 3.10",
                 ON_3_10,
                 crashed_processes,
-                "QQ-LEADERLESS",
+                "STREAM-COORDINATOR",
             )
         },
         Fault {

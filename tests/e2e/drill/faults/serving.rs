@@ -48,6 +48,7 @@ pub(super) fn rows() -> Vec<Fault> {
                 "STREAM-COORDINATOR",
             )
         },
+        Fault::new("RabbitMQ is stopped by hand, Khepri", ON_KHEPRI, stop_app, "APP-STOPPED"),
         Fault::new("a broker freezes, bitnami", BITNAMI, freeze, "FROZEN"),
         Fault {
             evidence: &["majority", "minority"],
@@ -64,6 +65,10 @@ pub(super) fn rows() -> Vec<Fault> {
 
 fn drain(release: &mut Release) {
     release.world.namespace.shell("mq-0", "rabbitmq-upgrade drain");
+}
+
+fn stop_app(release: &mut Release) {
+    release.world.namespace.shell("mq-1", "rabbitmqctl stop_app");
 }
 
 fn suspend(release: &mut Release) {
