@@ -168,27 +168,6 @@
   source: seen with RabbitMQ 4.3.6
   example: 'Queue q in vhost / dropped 100/0/0 persistent messages and 0 transient messages after unclean shutdown'
 
-- cause: the broker may not read a file below msg_stores/; correct its owner or mode, and nothing is lost
-  code: STOPPED-Q
-  origin: state
-  patterns:
-    - '\{unable_to_scan_file, ?"[\w.]+", ?eacces\}'
-    - 'msg_stores/\S*", ?eacces'
-  run: mqctl recover {name}
-  risk: none
-  source: seen with RabbitMQ 4.3.6
-  example: '{badmatch,{error,{unable_to_scan_file,"0.rdq",eacces}}}'
-
-- cause: the file {file} is damaged
-  code: QQ-LEADERLESS
-  origin: state
-  patterns:
-    - 'exit: ?\{ra_log_segment_crc_check_failure,[0-9, {}]+(<<)?"/\S*/(?<file>quorum/[\w@./-]+)"'
-  run: mqctl recover {name}
-  risk: none
-  source: seen with RabbitMQ 4.0.5 and 4.3.6
-  example: 'Reason for termination = exit:{ra_log_segment_crc_check_failure,2,{1,747953,6222,1043541355},"/data/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/00000001.segment"}'
-
 - cause: the message store of a virtual host does not start; a file below msg_stores/ may be damaged
   code: STOPPED-Q
   origin: state

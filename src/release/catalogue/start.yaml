@@ -1,5 +1,28 @@
 # Messages of a broker that does not start. Causes come before their consequences.
 
+# A queue or a virtual host does not start, but the broker does. Later patterns would match too.
+
+- cause: the broker may not read a file below msg_stores/; correct its owner or mode, and nothing is lost
+  code: STOPPED-Q
+  origin: state
+  patterns:
+    - '\{unable_to_scan_file, ?"[\w.]+", ?eacces\}'
+    - 'msg_stores/\S*", ?eacces'
+  run: mqctl recover {name}
+  risk: none
+  source: seen with RabbitMQ 4.3.6
+  example: '{badmatch,{error,{unable_to_scan_file,"0.rdq",eacces}}}'
+
+- cause: the file {file} is damaged
+  code: QQ-LEADERLESS
+  origin: state
+  patterns:
+    - 'exit: ?\{ra_log_segment_crc_check_failure,[0-9, {}]+(<<)?"/\S*/(?<file>quorum/[\w@./-]+)"'
+  run: mqctl recover {name}
+  risk: none
+  source: seen with RabbitMQ 4.0.5 and 4.3.6
+  example: 'Reason for termination = exit:{ra_log_segment_crc_check_failure,2,{1,747953,6222,1043541355},"/data/rabbit@q-0/quorum/rabbit@q-0/2F_Q1/00000001.segment"}'
+
 - cause: the volume of a broker is full
   code: DISK-ALARM
   origin: rule

@@ -77,16 +77,17 @@ fn writes_one_private_archive_of_readable_files() {
     let files = files(&world);
     assert_snapshot!(run.output() + &files.keys().cloned().collect::<Vec<_>>().join("\n"), @"
     $ mqctl bundle prodmq --file b.tar.gz   [exit 0]
-    saved b.tar.gz: 18 files; the verdict of the doctor is unhealthy
+    saved b.tar.gz: 19 files; the verdict of the doctor is unhealthy
     bundle.json
     definitions.json
     doctor/01-helm-list.json
-    doctor/02-kubectl-exec-prodmq-0.txt
-    doctor/03-kubectl-exec-prodmq-1.txt
-    doctor/04-kubectl-exec-prodmq-2.txt
-    doctor/05-kubectl-get.json
-    doctor/06-kubectl-get-events.json
-    doctor/07-kubectl-logs.txt
+    doctor/02-kubectl-get-events.json
+    doctor/03-kubectl-exec-prodmq-0.txt
+    doctor/04-kubectl-exec-prodmq-1.txt
+    doctor/05-kubectl-exec-prodmq-2.txt
+    doctor/06-kubectl-get.json
+    doctor/07-kubectl-get-events.json
+    doctor/08-kubectl-logs.txt
     events.json
     findings.txt
     helm-records.json

@@ -54,7 +54,9 @@ fn lists_all_codes() {
     SPLIT                one Service leads to several clusters
     PARTITION            the network separates the brokers of one cluster
     NODE-LOST            the node of a broker does not answer, or is gone
+    NODE-WARNING         the node of a broker is in trouble
     FROZEN               a broker in a ready pod does not answer
+    APP-STOPPED          RabbitMQ was stopped, and only its Erlang VM runs
     MAINTENANCE          a broker is in maintenance mode
     LISTENER             a broker runs, but a port for clients is closed
     NO-ENDPOINTS         the Service leads clients to no broker
@@ -69,6 +71,7 @@ fn lists_all_codes() {
     PROBE-KILL           a probe kills the broker before it has booted
     UPGRADE-LOCK         the lock file of an interrupted schema upgrade prevents each start
     DAMAGED-DATA         a damaged file on the volume of a broker prevents each start
+    DATA-LOST            a broker has started without data that it could not read
     DEPRECATED           the RabbitMQ version denies a feature that is in use
     CLIENT-REFUSED       a running broker closes connections or channels of clients
     BROKER-WARNING       a running broker has logged a known problem

@@ -138,5 +138,5 @@ fn reads_events_if_a_container_restarts_repeatedly() {
     ");
     let events =
         run.calls.iter().filter(|call| call.args.iter().any(|arg| arg == "events")).count();
-    assert_eq!(events, 1, "{run}");
+    assert_eq!(events, 2, "those of the namespace, and those of the nodes: {run}");
 }

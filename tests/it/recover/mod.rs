@@ -264,7 +264,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     );
     assert_snapshot!(story(&run), @r#"
     recovery strategies
-      1   start prodmq-2, forget prodmq-1, then let it rejoin   classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
+      1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
       -   together            refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
       -   newest-first        refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
       -   replace             refused: name the broker whose data is given up with --broker
@@ -286,7 +286,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
     recovery strategies
-      1   start prodmq-2, forget prodmq-1, then let it rejoin   classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
+      1   keep prodmq-2, forget prodmq-1, then let it rejoin   loses the classic queues of prodmq-1 with their messages; and what only they knew   about 90 s   recommended
       -   together            refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
       -   newest-first        refused: the volume of prodmq-1 is blank: it would start as a separate, empty broker
       -   replace             refused: name the broker whose data is given up with --broker

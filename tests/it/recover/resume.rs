@@ -316,9 +316,9 @@ fn rejects_a_force_boot_that_cannot_help() {
     error: force-boot is refused: on Khepri a force boot has no effect: use `together`; nothing was changed
     hint: mqctl recover prodmq --strategy together   # start all together: loses nothing
     error: force-boot is refused: the volume of prodmq-1 is blank, and it would boot as an empty broker: use `forget`; nothing was changed
-    hint: mqctl recover prodmq --strategy forget   # start prodmq-2, forget prodmq-1, then let it rejoin: classic queues of prodmq-1 with their messages; and what only they knew
+    hint: mqctl recover prodmq --strategy forget   # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues of prodmq-1 with their messages; and what only they knew
     error: force-boot is refused: the lost member must be forgotten first: use `forget`; nothing was changed
-    hint: mqctl recover prodmq --strategy forget   # start prodmq-2, forget prodmq-1, then let it rejoin: classic queues of prodmq-1 with their messages; and what only they knew
+    hint: mqctl recover prodmq --strategy forget   # keep prodmq-2, forget prodmq-1, then let it rejoin: loses the classic queues of prodmq-1 with their messages; and what only they knew
     error: force-boot is refused: starting all together loses nothing: use `together`; nothing was changed
     hint: mqctl recover prodmq --strategy together   # start all together: loses nothing
     error: force-boot is refused: all brokers run: there is nothing to recover; nothing was changed

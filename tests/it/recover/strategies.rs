@@ -142,7 +142,7 @@ fn handles_one_lost_volume() {
     assert_snapshot!(told(&weighed(mnesia), None), @"
        together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
        newest-first      refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
-    -> forget            start rmq-2, forget rmq-1, then let it rejoin: classic queues of rmq-1 with their messages
+    -> forget            keep rmq-2, forget rmq-1, then let it rejoin: loses the classic queues of rmq-1 with their messages
        replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: the lost member must be forgotten first: use `forget`
        khepri-standalone refused: the metadata is in Mnesia
@@ -168,7 +168,7 @@ fn handles_the_loss_of_the_newest_volume() {
     assert_snapshot!(told(&weighed(mnesia), None), @"
        together          refused: the volume of rmq-2 is blank: it would start as a separate, empty broker
        newest-first      refused: the volume of rmq-2 is blank: it would start as a separate, empty broker
-    -> forget            start rmq-1, forget rmq-2, then let it rejoin: classic queues of rmq-2 with their messages; and what only they knew
+    -> forget            keep rmq-1, forget rmq-2, then let it rejoin: loses the classic queues of rmq-2 with their messages; and what only they knew
        replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: the lost member must be forgotten first: use `forget`
        khepri-standalone refused: the metadata is in Mnesia
@@ -233,7 +233,7 @@ fn handles_an_empty_broker_that_started_alone() {
     assert_snapshot!(told(&evidence, None), @"
        together          refused: the volume of rmq-1 is blank: it would start as a separate, empty broker
        newest-first      refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
-    -> forget            start rmq-0 and rmq-2, forget rmq-1, then let it rejoin: classic queues of rmq-1 with their messages
+    -> forget            keep rmq-0 and rmq-2, forget rmq-1, then let it rejoin: loses the classic queues of rmq-1 with their messages
        replace           refused: name the broker whose data is given up with --broker
        force-boot        refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2
        khepri-standalone refused: not needed: the stopped brokers copy their data from rmq-0, rmq-2

@@ -412,7 +412,7 @@ fn with_new_volume(pod: &str) -> World {
 #[test]
 fn reports_a_replaced_volume() {
     const LOST: &str =
-        "‼ VOLUME-REPLACED  the volume was replaced: the messages in the classic queues of";
+        "‼ VOLUME-REPLACED  the volume was replaced: any messages in the classic queues of";
     let told = with_new_volume("prodmq-1").run(&["doctor", "prodmq"]).assert_exit(0).stdout;
     assert!(told.contains(&format!("{LOST} prodmq-1")), "{told}");
     let world = with_new_volume("prodmq-2");

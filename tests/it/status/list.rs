@@ -81,13 +81,13 @@ fn lists_releases_without_a_stateful_set() {
     assert_snapshot!(world.run(&["list"]).output(), @"
     $ mqctl list   [exit 0]
     test / all namespaces
-    namespace   release   chart             version   ready            health   managed
-    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              -        after import
-    rabbitmq    prodmq    -                 ?         no StatefulSet   -        yes
-    shop        deleted   -                 ?         volumes only     -        no: no profile
+    namespace   release   chart             version   ready            health      managed
+    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              -           after import
+    rabbitmq    prodmq    -                 ?         no StatefulSet   unhealthy   yes
+    shop        deleted   -                 ?         volumes only     -           no: no profile
 
     next: mqctl init bus --from-release bus -n shop
-    next: mqctl status prodmq
+    next: mqctl doctor prodmq
     ");
     world.respond(
         "kubectl * services *",
