@@ -60,6 +60,17 @@ impl Metadata {
     }
 }
 
+/// An entry of `status.conditions`, such as `Ready`.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Condition {
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub status: String,
+    pub message: String,
+    pub last_transition_time: Option<String>,
+}
+
 /// An object whose deletion makes Kubernetes delete the object that refers to it.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]

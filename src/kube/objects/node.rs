@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 
+use super::Condition;
 use super::Metadata;
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -25,17 +26,10 @@ struct NodeStatus {
     conditions: Vec<Condition>,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-struct Condition {
-    r#type: String,
-    status: String,
-}
-
 impl Node {
     pub fn is_ready(&self) -> bool {
         let conditions = &self.status.conditions;
-        conditions.iter().any(|condition| condition.r#type == "Ready" && condition.status == "True")
+        conditions.iter().any(|condition| condition.kind == "Ready" && condition.status == "True")
     }
 }
 

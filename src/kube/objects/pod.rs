@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::Condition;
 use super::Metadata;
 use super::container::{Container, SecretSource, VolumeMount};
 
@@ -86,7 +87,7 @@ impl Volume {
 pub struct PodStatus {
     pub phase: String,
     pub message: Option<String>,
-    pub conditions: Vec<PodCondition>,
+    pub conditions: Vec<Condition>,
     pub init_container_statuses: Vec<ContainerStatus>,
     pub container_statuses: Vec<ContainerStatus>,
     #[serde(rename = "hostIP")]
@@ -98,7 +99,7 @@ pub struct PodStatus {
 }
 
 impl PodStatus {
-    pub fn condition(&self, kind: &str, status: &str) -> Option<&PodCondition> {
+    pub fn condition(&self, kind: &str, status: &str) -> Option<&Condition> {
         self.conditions
             .iter()
             .find(|condition| condition.kind == kind && condition.status == status)
@@ -113,16 +114,6 @@ impl PodStatus {
 #[serde(default, rename_all = "camelCase")]
 pub struct PodAddress {
     pub ip: String,
-}
-
-#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
-#[serde(default, rename_all = "camelCase")]
-pub struct PodCondition {
-    #[serde(rename = "type")]
-    pub kind: String,
-    pub status: String,
-    pub message: String,
-    pub last_transition_time: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::Condition;
 use super::{Metadata, kind, name};
 
 pub const KIND: &str = "RabbitmqCluster";
@@ -25,14 +26,6 @@ struct Status {
     conditions: Vec<Condition>,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-struct Condition {
-    r#type: String,
-    status: String,
-    message: String,
-}
-
 impl RabbitmqCluster {
     pub fn is_paused(&self) -> bool {
         self.metadata.label(PAUSE_LABEL) == Some("true")
@@ -52,7 +45,7 @@ impl RabbitmqCluster {
         self.status
             .conditions
             .iter()
-            .find(|condition| condition.r#type == "ReconcileSuccess" && condition.status == "False")
+            .find(|condition| condition.kind == "ReconcileSuccess" && condition.status == "False")
             .map(|condition| condition.message.as_str())
     }
 }
