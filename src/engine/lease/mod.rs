@@ -189,13 +189,11 @@ pub(crate) fn remove_abandoned(context: &Context, plan: &Plan, operation: Option
 
 /// Warns of the operation that stays half done beside the plan of this command.
 pub(crate) fn warn_of_unfinished(context: &Context, plan: &Plan) {
-    let Some(request) = &plan.lease else { return };
-    let Some(unfinished) = &request.unfinished else { return };
-
     let operation = context.operation.as_ref();
-    let own_command = format!("mqctl {} ", plan.command);
-    let abandons = unfinished.abandon.iter().any(|way| way.to_string().starts_with(&own_command));
-    if !abandons && (operation.is_none() || request.record_after(operation).is_some()) {
+    if let Some(request) = &plan.lease
+        && let Some(unfinished) = &request.unfinished
+        && (operation.is_none() || request.record_after(operation).is_some())
+    {
         output::print_warning(unfinished.text());
     }
 }

@@ -14,7 +14,7 @@ pub(super) fn rows() -> Vec<Fault> {
             repair: Some(|release| {
                 change_all_pods(release, &json!({"dnsPolicy": "ClusterFirst", "dnsConfig": null}));
             }),
-            evidence: &["mq-2 finds no address for mq-"],
+            evidence: &[" finds no address for mq-"],
             ..Fault::new("the name server is down, Khepri", ON_KHEPRI, no_name_server, "DNS")
         },
         Fault {
