@@ -34,6 +34,16 @@
   source: Kubernetes documentation, Authorization
   example: 'pods is forbidden: User "ann" cannot list resource "pods" in API group ""'
 
+- cause: the chart's Role grants a permission that you lack yourself
+  code: RIGHTS
+  origin: pasted
+  patterns:
+    - is attempting to grant RBAC permissions not currently held
+  fix: ask an administrator for the permissions that the message lists
+  risk: none
+  source: operate-first/support issue 266
+  example: 'roles.rbac.authorization.k8s.io "q-endpoint-reader" is forbidden: user "ann" (groups=["system:authenticated"]) is attempting to grant RBAC permissions not currently held'
+
 - cause: the namespace is being deleted
   code: NAMESPACE
   origin: pasted
@@ -54,6 +64,16 @@
   risk: none
   source: Kubernetes documentation, Resource Quotas
   example: 'pods "q-0" is forbidden: exceeded quota: small, requested: limits.cpu=2'
+
+- cause: no security context constraint of OpenShift allows the pod
+  code: ADMISSION
+  origin: pasted
+  patterns:
+    - unable to validate against any security context constraint
+  fix: remove the fields that the message names, usually `runAsUser` and `fsGroup`
+  risk: none
+  source: rabbitmq/cluster-operator issues 1135, 1692
+  example: 'pods "q-0" is forbidden: unable to validate against any security context constraint: [provider "anyuid": Forbidden: not usable by user or serviceaccount]'
 
 - cause: a policy rejects an object
   code: ADMISSION
@@ -159,6 +179,16 @@
   source: bitnami/charts issues 2306, 4827
   example: no persistent volumes available for this claim and no storage class is set
 
+- cause: a claim waits for the provisioner {key}
+  code: PVC-PENDING
+  origin: pasted
+  patterns:
+    - 'for a volume to be created,? either by (the )?external provisioner \\?["''](?<key>[\w./-]+)'
+  fix: if the claim stays pending, check that {key} is installed and runs
+  risk: none
+  source: Kubernetes, the event `ExternalProvisioning`
+  example: Waiting for a volume to be created either by the external provisioner 'ebs.csi.aws.com' or manually by the system administrator.
+
 - cause: an admission webhook does not answer
   code: ADMISSION
   origin: admission
@@ -207,6 +237,16 @@
   risk: none; but deleting the claim loses the data of this broker
   source: Kubernetes, `pkg/scheduler/framework/plugins`
   example: '0/3 nodes are available: 3 node(s) didn''t match PersistentVolume''s node affinity.'
+
+- cause: no free volume fits the pod's claim
+  code: UNSCHEDULABLE
+  origin: scheduler
+  patterns:
+    - didn't find available persistent volumes to bind
+  fix: create a PersistentVolume that fits the claim, on a node that can run the pod
+  risk: none
+  source: Kubernetes, the volume binding of the scheduler
+  example: '0/3 nodes are available: 3 node(s) didn''t find available persistent volumes to bind.'
 
 - cause: the nodes are cordoned
   code: UNSCHEDULABLE
@@ -482,6 +522,17 @@
   risk: '`fsck` may remove damaged files'
   source: kubernetes/kubernetes issue 94970; longhorn/longhorn issue 2644
   example: 'MountVolume.MountDevice failed for volume "pvc-1" : ''fsck'' found errors on device /dev/sdb but could not correct them'
+
+- cause: the storage driver {key} is not registered on its node
+  code: NOT-READY
+  origin: pod
+  patterns:
+    - driver name (?<key>[\w.-]+) not found in the list of registered CSI drivers
+  run: kubectl get pods --all-namespaces --field-selector spec.nodeName={node}
+  remark: shows whether the driver runs there
+  risk: none
+  source: kubernetes-sigs/aws-efs-csi-driver issue 180; ceph/ceph-csi issue 710
+  example: 'MountVolume.MountDevice failed for volume "pvc-1" : driver name rbd.csi.ceph.com not found in the list of registered CSI drivers'
 
 - cause: its volumes are not mounted in time
   code: NOT-READY

@@ -6,6 +6,7 @@
   origin: pasted
   patterns:
     - disk resource limit alarm set
+    - Free disk space is insufficient
   run: mqctl doctor {name}
   risk: none
   source: RabbitMQ documentation, Memory and Disk Alarms
@@ -62,7 +63,7 @@
   run: mqctl doctor {name}
   risk: none
   source: rabbitmq-server issues 9366, 13828
-  example: 'Cannot declare quorum queue ''q'' in vhost ''/'' on node ''rabbit@q-0'': cluster_not_formed'
+  example: 'Cannot declare quorum queue ''q'' in vhost ''/'' on node ''rabbit@q-0'' with leader on node ''rabbit@q-0'': cluster_not_formed'
 
 - cause: a quorum queue has no leader
   code: QQ-LEADERLESS
@@ -105,11 +106,21 @@
   source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
   example: NOT_FOUND - queue 'c' in vhost '/' process is stopped by supervisor
 
+- cause: a queue does not answer; its broker may be down or cut off
+  code: STOPPED-Q
+  origin: pasted
+  patterns:
+    - failed to perform operation on queue .* due to timeout
+  run: mqctl doctor {name}
+  risk: none; but deleting the queue loses its messages
+  source: rabbitmq-server, `rabbit_amqqueue`
+  example: NOT_FOUND - failed to perform operation on queue 'c' in vhost '/' due to timeout
+
 - cause: a virtual host does not run on this broker
   code: STOPPED-Q
   origin: pasted
   patterns:
-    - vhost '[^']*' is down
+    - (vhost|virtual host) '[^']*' is down
   run: mqctl doctor {name}
   risk: none; but deleting the queue loses its messages
   source: rabbitmq-server, `rabbit_amqqueue`, `rabbit_reader`
@@ -206,7 +217,7 @@
     - 'Ranch acceptor reducing accept rate: out of file descriptors'
   fix: find the clients that leak connections, or raise the limit of open files
   risk: none
-  source: rabbitmq-server issues 1670, 1863
+  source: rabbitmq-server issue 1670
   example: 'Ranch acceptor reducing accept rate: out of file descriptors'
 
 - cause: a classic queue has crashed
@@ -224,6 +235,7 @@
   origin: broker
   patterns:
     - Message dropped because the following list of queues
+    - Message dropped\. Dead-letter queues cycle detected
   fix: change the dead-letter exchange of one of these queues
   risk: none
   source: rabbitmq-server, `rabbit_dead_letter`
@@ -263,7 +275,7 @@
   code: CLIENT-REFUSED
   origin: broker
   patterns:
-    - Consumer '.*' on channel [0-9]+ and .* has timed out
+    - Consumer .* on channel [0-9]+ (and .* )?has timed out
   fix: acknowledge sooner, or raise `consumer_timeout` in {conf}
   risk: none
   source: rabbitmq-server, `rabbit_channel`

@@ -286,6 +286,17 @@
   source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
   example: ssl_options.certfile invalid, file does not exist or cannot be read by the node
 
+- cause: the file of the setting `{key}` is missing, unreadable or not in the PEM format
+  code: NOT-READY
+  origin: start
+  patterns:
+    - '(?<key>\w[\w.$-]*) invalid, PEM file does not exist'
+  fix: mount a PEM file there, or correct `{key}` in {conf}
+  run: mqctl upgrade {name}
+  risk: none
+  source: rabbitmq-server, `rabbit.schema`; cuttlefish, `cuttlefish_error`
+  example: definitions.tls.certfile invalid, PEM file does not exist, cannot be read, or does not contain valid PEM-encoded X.509 certificate or private key data
+
 - cause: the file {file} of the setting `{key}` is not in the container
   code: NOT-READY
   origin: start
@@ -294,7 +305,7 @@
   fix: mount the file, or correct `{key}` in {conf}
   run: mqctl upgrade {name}
   risk: none
-  source: rabbitmq-server, `rabbit_prelaunch_conf`; cuttlefish, `cuttlefish_error`
+  source: Erlang/OTP, `ssl`
   example: '{options,{certfile,"/tls/tls.crt",{error,enoent}}}'
 
 - cause: '{file} has a syntax error after line {line}'
@@ -405,7 +416,7 @@
   fix: use an image for the architecture of the nodes
   run: mqctl upgrade {name}
   risk: none
-  source: docker-library/rabbitmq, `docker-entrypoint.sh`
+  source: Linux, `execve`, the error ENOEXEC
   example: 'exec /usr/local/bin/docker-entrypoint.sh: exec format error'
 
 - cause: it cannot decrypt a value of its configuration
@@ -530,12 +541,12 @@
   patterns:
     - Read-only file system
     - '\berofs\b'
-  fix: switch `readOnlyRootFilesystem` off
+  fix: switch `readOnlyRootFilesystem` off, or mount no ConfigMap on that folder
   run: mqctl doctor {name}
   remark: prints the exact fix
   computed: writable-root
   risk: none
-  source: rabbitmq-server issues 1779, 8092
+  source: rabbitmq-server issue 3435; docker-library/rabbitmq issue 474
   example: 'touch: cannot touch ''/etc/rabbitmq/rabbitmq.conf'': Read-only file system'
 
 - cause: the Erlang VM does not get enough memory
