@@ -25,7 +25,7 @@ pub struct LostMessages {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct QueueLoss {
-    /// The virtual host and the name.
+    /// The name, and the virtual host unless that is `/`.
     queue: String,
     /// Ready and unacknowledged messages. `None` for a stream, and if the queue did not answer.
     messages: Option<u64>,
@@ -84,7 +84,7 @@ impl LostMessages {
 
 impl QueueLoss {
     fn of(queue: &Queue) -> Self {
-        Self { queue: queue.title(), messages: queue.messages(), stream: queue.is_stream() }
+        Self { queue: queue.to_string(), messages: queue.messages(), stream: queue.is_stream() }
     }
 }
 

@@ -89,19 +89,19 @@ fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
 
     warning: RabbitMQ does not export queues that do not run; declare them and their bindings again after an import: queue `/ stuck`
     1219 messages will be lost, and an unknown number in 2 queues
-          1212  / orders
-             4  / bills
-       unknown  / events (a stream)
-       unknown  / stuck (the queue did not answer)
+          1212  orders
+             4  bills
+       unknown  events (a stream)
+       unknown  stuck (the queue did not answer)
              3  in temporary queues
     ");
     let refused = world.run(&["rebuild", "prodmq", "--yes"]).assert_exit(64);
     refused.assert_unchanged();
-    assert!(refused.stderr.contains("1212  / orders"), "{refused}");
+    assert!(refused.stderr.contains("1212  orders"), "{refused}");
     let plan = world.run(&[&PLAN[..], &["-o", "json"]].concat()).json();
     assert_eq!(
         plan["lostMessages"]["queues"][0],
-        json!({"queue": "/ orders", "messages": 1212, "stream": false})
+        json!({"queue": "orders", "messages": 1212, "stream": false})
     );
 }
 
