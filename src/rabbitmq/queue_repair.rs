@@ -19,6 +19,8 @@ pub enum Repair {
     OpenListeners,
     /// Starts the broker's member of the metadata store.
     StartKhepri,
+    /// Restarts the broker, which then copies the tables of its peers.
+    ReloadMnesia,
     /// Starts the broker's member of the stream coordinator, or replaces one that has no data.
     StartCoordinator,
     StartVhosts,

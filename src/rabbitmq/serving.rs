@@ -15,6 +15,8 @@ pub struct Serving {
     pub metadata_store: Option<RaftRole>,
     /// It is `Down` until the cluster has its first stream.
     pub stream_coordinator: Option<RaftRole>,
+    /// Durable queues that other brokers serve, but that are missing in this one's Mnesia.
+    pub unknown_queues: usize,
     pub other_data: Vec<OtherData>,
 }
 

@@ -111,7 +111,7 @@ if [ "$vm" != no ]; then
   section vm
   case $reached in
     0) ask_status 2>/dev/null | sed 's/^mqctl /asked /' && printf '%s\n' "$answer" ;;
-    124) echo 'silent the broker did not answer in time' ;;
+    124) echo 'silent the broker did not answer in time' && section timed-out ;;
     *) printf 'silent %s\n' "${answer#Error: }" ;;
   esac
 fi

@@ -20,6 +20,8 @@ const PROBE: &str = include_str!("probe.sh");
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProbeResult {
     pub answer: Option<BrokerStatus>,
+    /// The container answered, but the Erlang VM in it did not answer in time.
+    pub has_timed_out: bool,
     /// The queues of the cluster that lack a leader or a member; `None` if the broker did not
     /// report them.
     pub queues: Option<ClusterQueues>,
@@ -79,6 +81,7 @@ impl ProbeResult {
         let unresolved_peers = section("names").lines().filter(|line| !line.is_empty());
         Self {
             answer,
+            has_timed_out: sections.contains_key("timed-out"),
             queues,
             cookie_mode: section("cookie-mode").split_whitespace().next().map(str::to_owned),
             vms,

@@ -1,7 +1,7 @@
 %% Whether one broker serves clients, beyond the fact that it runs.
 -module(mqctl_health).
 
--export([serving/0, is_paused/0, is_stopped/0, peers/0, closed_ports/0, raft_role/1, is_other_data/2]).
+-export([serving/0, is_paused/0, is_stopped/0, peers/0, closed_ports/0, raft_role/1, unknown_queues/0, is_other_data/2]).
 
 
 -spec serving() -> map().
@@ -12,6 +12,7 @@ serving() ->
       closedPorts => closed_ports(),
       metadataStore => raft_role(rabbitmq_metadata),
       streamCoordinator => raft_role(rabbit_stream_coordinator),
+      unknownQueues => unknown_queues(),
       otherData => other_data()
      }.
 
@@ -74,6 +75,25 @@ raft_role(Name) ->
         [Row] when element(2, Row) =:= leader -> leader;
         _ -> follower
     end.
+
+
+%% The number of durable queues that a peer serves, but that clients of this broker do not find. Mnesia routes with tables
+%% in memory, and never compares them between brokers after it has loaded them.
+-spec unknown_queues() -> non_neg_integer().
+unknown_queues() ->
+    case mqctl_versions:uses_khepri() =/= true andalso not_in_memory(mnesia:dirty_all_keys(rabbit_durable_queue)) of
+        [_ | _] = Missing ->
+            Replies = erpc:multicall(mnesia:system_info(running_db_nodes), mnesia, dirty_all_keys, [rabbit_queue], 3000),
+            MissingEverywhere = Missing -- lists:append([ Names || {ok, Names} <- Replies ]),
+            %% A queue may have started meanwhile.
+            length(not_in_memory(Missing -- MissingEverywhere));
+        _ ->
+            0
+    end.
+
+
+not_in_memory(Queues) ->
+    Queues -- mnesia:dirty_all_keys(rabbit_queue).
 
 
 %% A broker ignores the folders of other node names, such as those on a volume that was restored into another namespace.

@@ -141,11 +141,11 @@ describe(Queue, {Size, Roles}, WithCounts) ->
      }.
 
 
-%% `rabbit_amqqueue:list` leaves out the classic queues of stopped brokers, and those that failed to recover. The second
+%% Classic queues of stopped brokers, and those that failed to recover, may have only a durable record. The second
 %% element of a queue is its name.
 -spec all() -> [queue()].
 all() ->
-    lists:ukeysort(2, rabbit_amqqueue:list() ++ mqctl_versions:durable_queues()).
+    lists:ukeysort(2, mqctl_versions:queues() ++ mqctl_versions:durable_queues()).
 
 
 %% The classic queues, quorum queues and streams, without those that belong to one connection.

@@ -27,6 +27,8 @@ repair(open_listeners, _Wanted, _Job) ->
     attempt(node(), fun() -> mqctl_health:closed_ports() =:= [] orelse restart_broker() end);
 repair(start_khepri, _Wanted, _Job) ->
     attempt(node(), fun() -> mqctl_health:raft_role(rabbitmq_metadata) =/= down orelse restart_broker() end);
+repair(reload_mnesia, _Wanted, _Job) ->
+    attempt(node(), fun() -> mqctl_health:unknown_queues() =:= 0 orelse restart_broker() end);
 repair(start_coordinator, _Wanted, _Job) ->
     attempt(node(), fun() -> mqctl_members:restore_stream_coordinator() end);
 repair(restart_broker, _Wanted, _Job) ->
@@ -138,7 +140,7 @@ empty_quorum_queue(Queue, Job) ->
     ra:force_delete_server(quorum_queues, Server),
 
     {resource, Vhost, queue, _} = amqqueue:get_name(Queue),
-    rabbit_quorum_queue:recover(Vhost, [Queue]),
+    rabbit_quorum_queue:recover(Vhost, [mqctl_versions:renew_member_id(Queue)]),
     ra:trigger_election(Server).
 
 

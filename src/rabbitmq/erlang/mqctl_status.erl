@@ -127,7 +127,7 @@ authenticator(Module) -> Module.
 %% Each broker has the metrics of the queues that it leads.
 totals(true) ->
     try
-        Queues = rabbit_amqqueue:list(),
+        Queues = [ Queue || Queue <- mqctl_versions:queues(), amqqueue:get_state(Queue) =/= stopped ],
         Types = lists:map(fun amqqueue:get_type/1, Queues),
         WithMetrics = [rabbit_classic_queue, rabbit_quorum_queue, rabbit_stream_queue],
         Metrics = ets:select(queue_coarse_metrics, [{{'_', '$1', '$2', '_', '_'}, [], [{{'$1', '$2'}}]}]),

@@ -2,7 +2,7 @@
 -module(mqctl_versions).
 
 -export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_folder/0, forget/2, join/1]).
--export([durable_queues/0, member_brokers/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
+-export([queues/0, durable_queues/0, member_brokers/1, renew_member_id/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
 -export([can_shrink_raft_cluster/0, register_projections/0, setting_aliases/1]).
 
 
@@ -66,6 +66,16 @@ forget(Broker, Peer) ->
     end.
 
 
+%% The newer `rabbit_amqqueue:list` asks all brokers whether they run, and waits 10 seconds for one that is cut off.
+-spec queues() -> [tuple()].
+queues() ->
+    try
+        rabbit_db_queue:get_all()
+    catch
+        error:undef -> rabbit_amqqueue:list()
+    end.
+
+
 -spec durable_queues() -> [tuple()].
 durable_queues() ->
     try
@@ -81,6 +91,20 @@ member_brokers(Queue) ->
     case amqqueue:get_type_state(Queue) of
         #{nodes := Identifiers} when is_map(Identifiers) -> maps:keys(Identifiers);
         #{nodes := Brokers} -> Brokers
+    end.
+
+
+%% RabbitMQ 4.3 keeps the identifier of each member in the record of its quorum queue, and earlier versions make one for
+%% each new member. An empty member needs a new one, because the write-ahead log still knows the position of the old one.
+-spec renew_member_id(tuple()) -> tuple().
+renew_member_id(Queue) ->
+    case amqqueue:get_type_state(Queue) of
+        #{nodes := Identifiers} = State when is_map(Identifiers) ->
+            {Server, _} = amqqueue:get_pid(Queue),
+            Renewed = State#{nodes := Identifiers#{node() => ra:new_uid(atom_to_binary(Server, utf8))}},
+            rabbit_amqqueue:update(amqqueue:get_name(Queue), fun(Current) -> amqqueue:set_type_state(Current, Renewed) end);
+        _ ->
+            Queue
     end.
 
 

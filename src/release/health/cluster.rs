@@ -3,10 +3,12 @@
 use super::Health;
 use super::queue_faults::{self, QueueFault};
 use crate::error::code::ErrorCode;
+use crate::kube::target::Target;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::rabbitmq::serving::{RaftRole, Serving};
 use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::release::finding::{Finding, pods_do, with_remark};
+use crate::system::units::count;
 use crate::text::{mqctl, text};
 
 /// Seconds. A broker that starts while mqctl asks the others is missing from their answers.
@@ -104,13 +106,25 @@ impl<'a> Health<'a> {
     /// Mnesia has no leader, and its members are those that a broker reports as up.
     pub(super) fn metadata_store(&self) -> Option<Finding> {
         if !self.running().all(|(_, answer)| answer.khepri == Some(true)) {
-            return None;
+            return self.incomplete_mnesia();
         }
 
         let problem = self.raft_problem(|serving| serving.metadata_store)?;
         let finding = Finding::error(ErrorCode::MetadataStore, format!("Khepri {problem}"))
             .evidence("clients may be unable to declare queues, or to log in as a new user")
             .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
+        Some(finding)
+    }
+
+    fn incomplete_mnesia(&self) -> Option<Finding> {
+        let (pod, serving) = self.serving().find(|(_, serving)| serving.unknown_queues > 0)?;
+
+        let queues = count(serving.unknown_queues, "queue");
+        let title = format!("{pod} does not find {queues} that the other brokers serve");
+        let finding = Finding::error(ErrorCode::MetadataStore, title)
+            .subjects([pod])
+            .evidence("its copy of Mnesia is incomplete: it drops the messages for these queues")
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "restarts that broker"));
         Some(finding)
     }
 
@@ -185,14 +199,8 @@ impl<'a> Health<'a> {
             return None;
         }
 
-        let title =
-            format!("{} neither mqctl nor the other brokers", pods_do(&pods, "answers", "answer"));
-        let finding = Finding::error(ErrorCode::Frozen, title)
-            .evidence("the pod is still ready, so the Service sends clients to it")
-            .fix(self.target.kubectl(&["delete", "pod", "--grace-period", "30"]).args(&pods))
-            .risk("transient messages and messages that it has not confirmed are lost")
-            .subjects(pods);
-        Some(finding)
+        let finding = frozen(self.target, &pods);
+        Some(finding.evidence("the pod is still ready, so the Service sends clients to it"))
     }
 
     /// Whether another broker reaches the one in this pod. `None` if no broker has said so.
@@ -202,4 +210,13 @@ impl<'a> Health<'a> {
             .map(|brokers| brokers.iter().any(|broker| pod_of(broker) == pod))
             .max()
     }
+}
+
+/// The finding for brokers that hang, still without its evidence.
+pub(crate) fn frozen(target: &Target, pods: &[&str]) -> Finding {
+    let title = format!("{} neither mqctl nor another broker", pods_do(pods, "answers", "answer"));
+    Finding::error(ErrorCode::Frozen, title)
+        .subjects(pods.iter().copied())
+        .fix(target.kubectl(&["delete", "pod", "--grace-period", "30"]).args(pods))
+        .risk("transient messages and messages that it has not confirmed are lost")
 }

@@ -14,6 +14,8 @@ use crate::release::finding::Finding;
 use crate::release::state::ClusterState;
 use crate::system::secret::{SecretKind, SecretStore};
 
+pub(crate) use cluster::frozen;
+
 mod brokers;
 mod cluster;
 pub(crate) mod fetch;

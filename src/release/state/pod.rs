@@ -165,6 +165,17 @@ impl BrokerPod {
         self.needs_recreation() || (matches!(self.state, PodState::Booting(_)) && has_ended_early)
     }
 
+    /// Whether the container that runs now was ready earlier.
+    pub fn is_no_longer_ready(&self) -> bool {
+        /// Seconds that a busy kubelet may need to report the end of the previous container.
+        const DELAY: i64 = 10;
+
+        let unready = self.object.status.condition("Ready", "False");
+        let since = unready.and_then(|ready| Timestamp::read(ready.last_transition_time.as_ref()?));
+        let started = self.started.as_deref().and_then(Timestamp::read);
+        self.is_running() && started.is_some_and(|started| since > Some(started.plus(DELAY)))
+    }
+
     /// Whether the scheduler has passed over nodes because they cannot reach the pod's volume.
     pub fn waits_for_volume_node(&self) -> bool {
         self.scheduler_reasons().any(is_about_volume)

@@ -55,12 +55,12 @@ fn lists_all_codes() {
     PARTITION            the network separates the brokers of one cluster
     NODE-LOST            the node of a broker does not answer, or is gone
     NODE-WARNING         the node of a broker is in trouble
-    FROZEN               a broker in a ready pod does not answer
+    FROZEN               a broker that has booted does not answer
     APP-STOPPED          RabbitMQ was stopped, and only its Erlang VM runs
     MAINTENANCE          a broker is in maintenance mode
     LISTENER             a broker runs, but a port for clients is closed
     NO-ENDPOINTS         the Service leads clients to no broker
-    METADATA-STORE       Khepri lacks its leader or a member, although the brokers run
+    METADATA-STORE       the metadata store is incomplete, although the brokers run
     STREAM-COORDINATOR   the stream coordinator lacks its leader or a member
     VOLUME-REPLACED      a volume is younger than its cluster
     OTHER-DATA           a volume has the data of another node name

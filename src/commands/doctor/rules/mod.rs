@@ -77,6 +77,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Start, Broker(deprecated::denied_at_start)),
     (Layer::Start, Broker(rejected::feature_flag)),
     (Layer::Boot, Broker(disk::full)),
+    (Layer::Boot, Broker(serving::frozen)),
     (Layer::Boot, Broker(dns::unresolved_host)),
     (Layer::Boot, Broker(boot::inconsistent)),
     (Layer::Boot, Broker(cluster::empty_broker)),

@@ -3,7 +3,9 @@
 use crate::commands::doctor::finding::{Finding, Layer};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, USUAL_START};
 use crate::error::code::ErrorCode;
+use crate::rabbitmq::pod_of;
 use crate::release::finding::Severity;
+use crate::release::health;
 use crate::release::state::PodState;
 
 /// Returns the problems of the verdict for which no other rule knows a deeper cause.
@@ -52,4 +54,21 @@ pub(super) fn failing_readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) ->
         .evidence(format!("Kubernetes: {warning}"))
         .fix(snapshot.then_upgrade("correct the readiness probe in the profile"));
     Some(finding)
+}
+
+/// Symptom: a broker that has served clients is no longer ready, and logs nothing more.
+/// Cause: its Erlang VM is stopped or starved. The verdict finds this only while the pod is ready.
+/// Source: RabbitMQ documentation, Monitoring, "Health Checks".
+pub(super) fn frozen(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let is_reached = snapshot
+        .running()
+        .filter_map(|peer| peer.probe.answer.as_ref()?.reachable.as_ref())
+        .flatten()
+        .any(|reached| pod_of(reached) == broker.name());
+    if !broker.probe.has_timed_out || !broker.pod.is_no_longer_ready() || is_reached {
+        return None;
+    }
+
+    let finding = health::frozen(&snapshot.target, &[broker.name()]);
+    Some(finding.evidence("the pod was ready, and its container still runs"))
 }

@@ -15,6 +15,7 @@ pub(super) fn repairs(answers: &[BrokerStatus]) -> Vec<(Repair, &str)> {
             (Repair::EndMaintenance, serving.in_maintenance),
             (Repair::OpenListeners, !serving.in_maintenance && !serving.closed_ports.is_empty()),
             (Repair::StartKhepri, answer.khepri == Some(true) && is_down(serving.metadata_store)),
+            (Repair::ReloadMnesia, serving.unknown_queues > 0),
             (Repair::StartCoordinator, answer.has_streams && is_down(serving.stream_coordinator)),
         ];
         let needed = needs.into_iter().filter(|(_, is_needed)| *is_needed);

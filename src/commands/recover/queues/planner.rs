@@ -277,6 +277,9 @@ fn describe_repair(repair: Repair, pod: &str) -> Step {
             ("open the listeners of", "restarts the broker if one was stopped")
         }
         Repair::StartKhepri => ("start Khepri on", "restarts the broker; disconnects its clients"),
+        Repair::ReloadMnesia => {
+            ("reload Mnesia on", "restarts the broker; disconnects its clients")
+        }
         Repair::StartCoordinator => {
             ("start the stream coordinator on", "from its data, or as a new member")
         }

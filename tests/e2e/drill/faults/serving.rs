@@ -49,6 +49,16 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault::new("RabbitMQ is stopped by hand, Khepri", ON_KHEPRI, stop_app, "APP-STOPPED"),
+        Fault {
+            says: &["reload Mnesia on mq-2"],
+            ..Fault::new(
+                "Mnesia lacks a queue on one broker",
+                ON_MNESIA,
+                lose_row,
+                "METADATA-STORE",
+            )
+        },
+        Fault::new("a frozen broker turns unready", BITNAMI, freeze_until_unready, "FROZEN"),
         Fault::new("a broker freezes, bitnami", BITNAMI, freeze, "FROZEN"),
         Fault {
             evidence: &["majority", "minority"],
@@ -100,6 +110,20 @@ fn coordinator_without_data(release: &mut Release) {
 /// The first process of a container ignores this signal from within it, so it comes from the node.
 fn freeze(release: &mut Release) {
     crate::harness::nodes::signal_broker(&release.world, "mq-2", "STOP");
+}
+
+fn freeze_until_unready(release: &mut Release) {
+    freeze(release);
+    let wait = ["wait", "pod/mq-2", "--for", "condition=Ready=false", "--timeout", "5m"];
+    release.world.namespace.kubectl(&wait);
+}
+
+/// The queue is not one of the ledger, because the broker confirms what it cannot route.
+fn lose_row(release: &mut Release) {
+    let name = r#"{resource, <<"/">>, queue, <<"spare">>}"#;
+    let declare = format!("rabbit_amqqueue:declare({name}, true, false, [], none, <<>>).");
+    eval(&release.world, "mq-0", &declare);
+    eval(&release.world, "mq-2", &format!("ets:delete(rabbit_queue, {name})."));
 }
 
 fn cut_off(release: &mut Release) {
