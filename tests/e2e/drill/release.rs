@@ -15,6 +15,9 @@ use crate::harness::world::{Credentials, NAME, World};
 /// Advice that has not helped after this many fixes leads in a circle.
 const MOST_FIXES: usize = 3;
 
+/// No command undoes what these findings report, so they stay. The ledger checks what is lost.
+const PAST_EVENTS: [&str; 3] = ["VOLUME-REPLACED", "DATA-LOST", "BROKER-WARNING"];
+
 pub(super) struct Release {
     /// Comes first, so that the node runs again when the namespace is deleted.
     pub(super) silent_node: Option<SilentNode>,
@@ -50,7 +53,7 @@ impl Release {
 
     /// Runs one row. Returns the promises that mqctl has broken.
     pub(super) fn drill(&mut self, fault: &Fault) -> Vec<String> {
-        self.under_traffic(&fault.may_lose(&self.world), |release| {
+        let mut broken = self.under_traffic(&fault.may_lose(&self.world), |release| {
             (fault.cause)(release);
 
             let report = until_first(&release.world, fault.finding);
@@ -72,9 +75,11 @@ impl Release {
                 Some(remedy) => remedy(release),
                 None => release.follow_fix(&report["findings"][0]),
             }
-            broken.extend(missing(release.transcript(), fault.says, "the way out"));
             broken
-        })
+        });
+
+        broken.extend(missing(self.transcript(), fault.says, "the way out"));
+        broken
     }
 
     /// Disturbs the release while clients publish, follows the advice back to health, and asks the
@@ -145,9 +150,9 @@ impl Release {
     fn follow_advice(&mut self) -> Result<(), Value> {
         loop {
             let report = self.settled_report();
-            // No command undoes a loss, so those findings stay. The ledger checks what is lost.
-            let is_loss = |code: &Value| code == "VOLUME-REPLACED" || code == "DATA-LOST";
-            let problem = problems(&report).into_iter().find(|finding| !is_loss(&finding["code"]));
+            let problem = problems(&report)
+                .into_iter()
+                .find(|finding| !PAST_EVENTS.iter().any(|code| finding["code"] == *code));
             if problem.is_none() && report["healthy"] == true {
                 return Ok(());
             }

@@ -64,7 +64,7 @@ impl SilentNode {
     }
 
     fn signal_kubelet(&self, signal: &str) {
-        let number = self.0.trim_start_matches(|c: char| !c.is_ascii_digit());
+        let (_, number) = self.0.rsplit_once("-n").expect("a name such as e2e-n1");
         on_nodes(&format!(
             "kill -{signal} $(cat /var/tmp/mqctl-e2e/$MQCTL_E2E_NAME/log/kubelet{number}.pid)"
         ));
