@@ -86,10 +86,10 @@ pub struct FindingGroup {
     pub consequences: Vec<Finding>,
 }
 
-/// Groups the findings. Possible consequences are listed under the first error of the lowest layer
-/// that has one.
+/// Groups the findings, errors first. Possible consequences are listed under the first error of the
+/// lowest layer that has one.
 pub fn group_by_cause(mut findings: Vec<(Layer, Finding)>) -> Vec<FindingGroup> {
-    findings.sort_by_key(|(layer, finding)| (*layer, Reverse(finding.severity)));
+    findings.sort_by_key(|(layer, finding)| (Reverse(finding.severity), finding.forecast, *layer));
     let lowest = findings.iter().find(|(_, finding)| finding.is_error()).map(|(layer, _)| *layer);
     // `NotReady` does not name a cause, so any other error in the same layer explains it.
     let is_cause_known = findings.iter().any(|(layer, finding)| {
@@ -136,9 +136,9 @@ mod tests {
             (Layer::Release, Finding::warning(ErrorCode::TwoNodes, "")),
         ];
         let expected = [
-            (ErrorCode::TwoNodes, vec![]),
             (ErrorCode::Img, vec![ErrorCode::StoppedQ]),
             (ErrorCode::DiskAlarm, vec![]),
+            (ErrorCode::TwoNodes, vec![]),
         ];
         assert_eq!(codes(findings), expected);
     }

@@ -1,4 +1,4 @@
-//! The result of `mqctl doctor` layer by layer, with the consequences below their cause.
+//! The result of `mqctl doctor` with the cause first, and its consequences below it.
 
 use serde_json::{Value, json};
 use strum::VariantArray as _;
@@ -38,8 +38,7 @@ pub struct Diagnosis<'a> {
     groups: Vec<FindingGroup>,
     /// The layer of each finding that the filter hides.
     hidden: Vec<Layer>,
-    /// The layer of each other finding, including the consequences that are listed in the layer of
-    /// their cause.
+    /// The layer of each other finding, including the consequences.
     shown: Vec<Layer>,
     verdict: Verdict,
 }
@@ -82,11 +81,12 @@ impl<'a> Diagnosis<'a> {
         page.blank();
 
         let gaps = self.gaps();
-        for &layer in Layer::VARIANTS {
-            if !gaps.iter().any(|(unchecked, _)| *unchecked == layer) {
-                self.add_layer(&mut page, layer);
-            }
+        for group in &self.groups {
+            add_finding(&mut page, group);
+            page.blank();
         }
+
+        self.add_other_checks(&mut page, &gaps);
         add_gaps(&mut page, &gaps);
 
         page.lines(self.notes());
@@ -176,26 +176,22 @@ impl<'a> Diagnosis<'a> {
         self.groups.iter().filter(move |group| group.layer == layer)
     }
 
-    fn add_layer(&self, page: &mut Page, layer: Layer) {
-        if self.findings_of(layer).next().is_some() {
-            page.line(layer.to_string());
-            for group in self.findings_of(layer) {
-                add_finding(page, group);
-            }
-            return;
+    /// Counts the checks of the layers that were read completely, and have no finding.
+    fn add_other_checks(&self, page: &mut Page, gaps: &[(Layer, Gap<'_>)]) {
+        let has_passed = |layer: &Layer| {
+            !self.shown.contains(layer)
+                && !self.hidden.contains(layer)
+                && gaps.iter().all(|(unchecked, _)| unchecked != layer)
+        };
+        let passed = RULES.iter().filter(|(layer, _)| has_passed(layer)).count();
+        if passed > 0 {
+            let noun = if self.groups.is_empty() { "check" } else { "other check" };
+            page.line(text![Style::Good.text("√"), format!(" {} passed", count(passed, noun))]);
         }
 
-        let consequences = self.shown.iter().filter(|other| **other == layer).count();
-        let hidden = self.hidden.iter().filter(|other| **other == layer).count();
-        let result = if consequences > 0 {
-            format!("- {}, listed above", count(consequences, "consequence")).into()
-        } else if hidden > 0 {
-            format!("- {} hidden", count(hidden, "finding")).into()
-        } else {
-            let rules = RULES.iter().filter(|(other, _)| *other == layer).count();
-            text![Style::Good.text("√"), " ", count(rules, "check")]
-        };
-        page.fact(format!("{layer:<22} "), result);
+        if !self.hidden.is_empty() {
+            page.line(format!("{} hidden", count(self.hidden.len(), "finding")));
+        }
     }
 
     fn gaps(&self) -> Vec<(Layer, Gap<'a>)> {

@@ -141,28 +141,26 @@ fn finds_each_problem_by_itself() {
 /// Returns the sections with findings.
 fn told(scenario: &Scenario) -> String {
     let page = scenario.page();
-    let told = page.lines().skip(2).filter(|line| !line.contains(" √ "));
+    let told = page.lines().skip(2).filter(|line| !line.starts_with('√'));
     told.collect::<Vec<_>>().join("\n")
 }
 
 #[test]
 fn suggests_how_to_prevent_each_problem() {
     assert_snapshot!(told(&changed("healthy-mnesia", IN_ORDER)), @"
-    boot
-      ‼ BOOT-MNESIA  the brokers cannot start after a full shutdown: rmq-0 waits for the others, and Kubernetes creates them only when rmq-0 is ready; `mqctl recover` starts them without losing messages
-          StatefulSet/rmq
-          fix:   mqctl upgrade rmq --recreate-statefulset
-          risk:  none
-          see:   mqctl explain BOOT-MNESIA
+    ‼ BOOT-MNESIA  the brokers cannot start after a full shutdown: rmq-0 waits for the others, and Kubernetes creates them only when rmq-0 is ready; `mqctl recover` starts them without losing messages
+        StatefulSet/rmq
+        fix:   mqctl upgrade rmq --recreate-statefulset
+        risk:  none
+        see:   mqctl explain BOOT-MNESIA
     ");
     let short = changed("healthy-mnesia", |s| broker(s)["livenessProbe"] = check(120));
     assert_snapshot!(told(&short), @"
-    boot
-      ‼ PROBE-KILL  the livenessProbe kills a broker 140 s after its start, but a broker may wait 300 s for its peers
-          StatefulSet/rmq
-          fix:   values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade rmq
-          risk:  none
-          see:   mqctl explain PROBE-KILL
+    ‼ PROBE-KILL  the livenessProbe kills a broker 140 s after its start, but a broker may wait 300 s for its peers
+        StatefulSet/rmq
+        fix:   values: {livenessProbe: {enabled: false}}     in the profile, then: mqctl upgrade rmq
+        risk:  none
+        see:   mqctl explain PROBE-KILL
     ");
 }
 
@@ -175,13 +173,12 @@ fn warns_about_volumes_that_a_delete_keeps() {
         s.pod(2)["metadata"]["finalizers"] = json!(["example.com/drain"]);
     });
     assert_snapshot!(told(&finalized), @"
-    deletion
-      × TERMINATING  Kubernetes cannot delete rmq-2
-          its grace period ended 5m 0s ago
-          finalizers: example.com/drain
-          fix:   kubectl --namespace rabbitmq get pod rmq-2 --output yaml
-          risk:  if you remove a finalizer, its controller cannot finish its cleanup
-          see:   mqctl explain TERMINATING
+    × TERMINATING  Kubernetes cannot delete rmq-2
+        its grace period ended 5m 0s ago
+        finalizers: example.com/drain
+        fix:   kubectl --namespace rabbitmq get pod rmq-2 --output yaml
+        risk:  if you remove a finalizer, its controller cannot finish its cleanup
+        see:   mqctl explain TERMINATING
     ");
     let unreachable = changed("healthy-mnesia", |s| {
         let due = at(s, -300);
@@ -190,22 +187,20 @@ fn warns_about_volumes_that_a_delete_keeps() {
         s.pod(2)["spec"]["nodeName"] = json!("machine-3");
     });
     assert_snapshot!(told(&unreachable), @"
-    deletion
-      × TERMINATING  Kubernetes cannot delete rmq-2
-          its grace period ended 5m 0s ago
-          node: machine-3
-          fix:   kubectl --namespace rabbitmq get node machine-3
-          risk:  force the deletion only if the node is off; otherwise two pods may write to the same volume
-          see:   mqctl explain TERMINATING
+    × TERMINATING  Kubernetes cannot delete rmq-2
+        its grace period ended 5m 0s ago
+        node: machine-3
+        fix:   kubectl --namespace rabbitmq get node machine-3
+        risk:  force the deletion only if the node is off; otherwise two pods may write to the same volume
+        see:   mqctl explain TERMINATING
     ");
     let (_, base, claim, _) = TROUBLE[9];
     assert_snapshot!(told(&changed(base, claim)), @r#"
-    deletion
-      × TERMINATING  Kubernetes deletes data-rmq-1 and its volume when rmq-1 stops
-          the claim was deleted at 2026-11-22T15:13:30Z, and still waits for its pod
-          fix:   kubectl --namespace rabbitmq patch persistentvolume pvc-28d9f632-e124-4399-973a-722b0756a07d --patch '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'
-          risk:  until then, a restart of rmq-1 loses all data on this volume
-          see:   mqctl explain TERMINATING
+    × TERMINATING  Kubernetes deletes data-rmq-1 and its volume when rmq-1 stops
+        the claim was deleted at 2026-11-22T15:13:30Z, and still waits for its pod
+        fix:   kubectl --namespace rabbitmq patch persistentvolume pvc-28d9f632-e124-4399-973a-722b0756a07d --patch '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'
+        risk:  until then, a restart of rmq-1 loses all data on this volume
+        see:   mqctl explain TERMINATING
     "#);
 }
 
@@ -213,26 +208,23 @@ fn warns_about_volumes_that_a_delete_keeps() {
 fn reports_who_manages_the_release() {
     let told_of = |n: usize| told(&changed(TROUBLE[n].1, TROUBLE[n].2));
     assert_snapshot!(told_of(11), @"
-    client and helm
-      × RELEASE-TAKEN  chart `rabbitmq-16.0.16` installed the release, but the profile uses builtin 1.1.0
-          helm: the chart of the last revision
-          fix:   name that chart in the profile: `chart.ref`
-          risk:  none; do not run `helm uninstall`, which may delete the only copy of the Erlang cookie and the password
-          see:   mqctl explain RELEASE-TAKEN
+    × RELEASE-TAKEN  chart `rabbitmq-16.0.16` installed the release, but the profile uses builtin 1.1.0
+        helm: the chart of the last revision
+        fix:   name that chart in the profile: `chart.ref`
+        risk:  none; do not run `helm uninstall`, which may delete the only copy of the Erlang cookie and the password
+        see:   mqctl explain RELEASE-TAKEN
     ");
     assert_snapshot!(told_of(12), @"
-    client and helm
-      ‼ OWNERSHIP  StatefulSet/rmq belongs to Helm release `other`
-          fix:   helm --namespace rabbitmq status other
-          risk:  two releases overwrite each other's changes; delete neither before you know which one owns the object
-          see:   mqctl explain OWNERSHIP
+    ‼ OWNERSHIP  StatefulSet/rmq belongs to Helm release `other`
+        fix:   helm --namespace rabbitmq status other
+        risk:  two releases overwrite each other's changes; delete neither before you know which one owns the object
+        see:   mqctl explain OWNERSHIP
     ");
     assert_snapshot!(told_of(13), @"
-    client and helm
-      ‼ OWNERSHIP  StatefulSet/rmq, Service/rmq-headless belong to no Helm release
-          fix:   mqctl install rmq --adopt-objects
-          risk:  none: the plan shows all changes first
-          see:   mqctl explain OWNERSHIP
+    ‼ OWNERSHIP  StatefulSet/rmq, Service/rmq-headless belong to no Helm release
+        fix:   mqctl install rmq --adopt-objects
+        risk:  none: the plan shows all changes first
+        see:   mqctl explain OWNERSHIP
     ");
 }
 
@@ -243,11 +235,10 @@ fn reports_another_running_operation() {
         s.lease["metadata"]["name"] = json!("rmq-mqctl");
     });
     assert_snapshot!(told(&scenario), @"
-    client and helm
-      i LOCKED  another mqctl process is changing the release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
-          fix:   mqctl unlock rmq     if that process hangs
-          risk:  none
-          see:   mqctl explain LOCKED
+    i LOCKED  another mqctl process is changing the release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
+        fix:   mqctl unlock rmq     if that process hangs
+        risk:  none
+        see:   mqctl explain LOCKED
     ");
 }
 

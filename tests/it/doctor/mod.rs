@@ -14,10 +14,8 @@ mod remedies;
 pub mod scenarios;
 
 use insta::assert_snapshot;
-use mqctl::commands::doctor::finding::Layer;
 use mqctl::commands::doctor::rules::RULES;
 use serde_json::{Value, json};
-use strum::VariantArray as _;
 
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
@@ -97,17 +95,7 @@ fn needs_three_processes_and_one_per_pod() {
     $ mqctl doctor prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers run
     stdout | 
-    stdout | client and helm        √ N checks
-    stdout | release                √ N checks
-    stdout | admission              √ N checks
-    stdout | scheduling, volumes    √ N checks
-    stdout | image                  √ N checks
-    stdout | container start        √ N checks
-    stdout | boot                   √ N checks
-    stdout | cluster                √ N checks
-    stdout | broker                 √ N checks
-    stdout | access                 √ N checks
-    stdout | deletion               √ N checks
+    stdout | √ N checks passed
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
@@ -157,15 +145,11 @@ fn reads_the_log_of_a_container_that_ends_during_the_check() {
 
 /// Transcripts hide these numbers, so this test reads the output itself.
 #[test]
-fn prints_the_number_of_rules_of_each_layer() {
+fn prints_the_number_of_rules() {
     let world = healthy();
     let page = String::from_utf8(world.command(&DOCTOR).output().unwrap().stdout).unwrap();
 
-    for layer in Layer::VARIANTS {
-        let rules = RULES.iter().filter(|(other, _)| other == layer).count();
-        let checks = if rules == 1 { "check" } else { "checks" };
-        assert!(page.contains(&format!("\n{layer:<22} √ {rules} {checks}\n")), "{layer}:\n{page}");
-    }
+    assert!(page.contains(&format!("√ {} checks passed", RULES.len())), "{page}");
 
     let json = world.run(&[&DOCTOR[..], &["-o", "json"]].concat()).json();
     assert_eq!(json["checks"], RULES.len());
@@ -179,23 +163,14 @@ fn shows_the_cause_and_its_consequences() {
     $ mqctl doctor prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
 
-    client and helm        √ N checks
-    release                √ N checks
-    admission              √ N checks
-    scheduling, volumes    √ N checks
-    image
       × IMG  prodmq-2 cannot pull its image rabbitmq:4.3.6-management
           image: ImagePullBackOff: Back-off pulling image "rabbitmq:9.9.9"
           causes: QQ-LEADERLESS 1 quorum queue has no leader
           fix:   correct `image` in the profile, then: mqctl install prodmq
           risk:  none
           see:   mqctl explain IMG
-    container start        √ N checks
-    boot                   √ N checks
-    cluster                √ N checks
-    broker                 - 1 consequence, listed above
-    access                 √ N checks
-    deletion               √ N checks
+
+    √ N other checks passed
     "#);
 }
 
@@ -225,22 +200,13 @@ fn reports_a_peer_whose_name_does_not_resolve() {
     $ mqctl doctor prodmq   [exit 4]
     test / rabbitmq / prodmq     unhealthy · errors 1, warnings 0 · 2 of 3 brokers run
 
-    client and helm        √ N checks
-    release                √ N checks
-    admission              √ N checks
-    scheduling, volumes    √ N checks
-    image                  √ N checks
-    container start
       × DNS  prodmq-2 cannot resolve the host names of other brokers
           prodmq-2 finds no address for prodmq-0, whose pod has 10.42.0.0
           fix:   kubectl --context test --namespace kube-system get pods --selector k8s-app=kube-dns --output wide
           risk:  none: the brokers continue by themselves when DNS works again
           see:   mqctl explain DNS
-    boot                   √ N checks
-    cluster                √ N checks
-    broker                 √ N checks
-    access                 √ N checks
-    deletion               √ N checks
+
+    √ N other checks passed
     ");
 }
 
@@ -312,12 +278,11 @@ fn hides_codes_that_were_not_requested() {
 }
 
 #[test]
-fn does_not_tick_a_layer_with_hidden_findings() {
+fn says_that_findings_are_hidden() {
     let world = without_image();
     for filter in [["--suppress", "IMG"], ["--only", "SPLIT"]] {
         let run = world.run(&[&DOCTOR[..], &filter].concat());
-        assert!(run.stdout.contains("\nimage                  - 1 finding hidden\n"), "{run}");
-        assert!(run.stdout.contains("\nadmission              √"), "{run}");
+        assert!(run.stdout.contains(" hidden\n"), "{run}");
     }
 }
 

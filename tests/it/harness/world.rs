@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
+use regex::Regex;
 use serde_json::Value;
 use stand_in::{Call, Reply, Rule};
 use tempfile::TempDir;
@@ -342,16 +343,8 @@ fn without_varying_fields(line: &str) -> String {
 
 /// Replaces the number in the doctor's `√ N checks`, which changes with each new rule.
 pub fn without_check_counts(text: &str) -> String {
-    let mut lines = Vec::new();
-    for line in text.split('\n') {
-        lines.push(match line.split_once(" √ ") {
-            Some((layer, count)) if count.ends_with(" check") || count.ends_with(" checks") => {
-                format!("{layer} √ N checks")
-            }
-            _ => line.to_owned(),
-        });
-    }
-    lines.join("\n")
+    static COUNT: LazyLock<Regex> = LazyLock::new(|| Regex::new("√ [0-9]+ ").unwrap());
+    COUNT.replace_all(text, "√ N ").into_owned()
 }
 
 /// Removes the date from the name of a backup.

@@ -61,11 +61,9 @@ fn names_and_plans_each_recorded_state() {
     {
         let world = if state == "lost-broker" { with_two_pods(given(state)) } else { given(state) };
         let found = world.run(&DOCTOR).stdout;
-        let found: Vec<&str> =
-            found.lines().skip_while(|line| !line.starts_with("broker")).collect();
         let run = world.run(&DRY_RUN).assert_exit(0);
         run.assert_unchanged();
-        assert_snapshot!(state, format!("{}\n\n{}", found.join("\n"), run.output()));
+        assert_snapshot!(state, format!("{found}\n{}", run.output()));
     }
 }
 

@@ -195,14 +195,13 @@ fn counts_only_completed_checks() {
     assert_snapshot!(stopped.stdout, @"
     test / rabbitmq / prodmq     unhealthy · 0 of 3 brokers run
 
-    client and helm        √ N checks
-    release
       i SCALED-TO-ZERO  the cluster was stopped on purpose: it has zero replicas
           the StatefulSet was scaled to zero replicas; Kubernetes did not record by whom
           fix:   mqctl start prodmq
           risk:  none
           see:   mqctl explain SCALED-TO-ZERO
-    deletion               √ N checks
+
+    √ N other checks passed
     not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access (the cluster is stopped: zero replicas)
     next: mqctl doctor prodmq --wait --timeout 2m   # shows whether the brokers come up
     ");
@@ -218,11 +217,7 @@ fn counts_only_completed_checks() {
     assert_snapshot!(unread.stdout, @"
     test / rabbitmq / prodmq     unknown · 2 of 3 brokers run, 1 did not answer
 
-    release                √ N checks
-    admission              √ N checks
-    scheduling, volumes    √ N checks
-    image                  √ N checks
-    deletion               √ N checks
+    √ N checks passed
     unknown: client and helm (`helm list` failed)
     unknown: container start, boot, cluster, broker, access (`kubectl exec prodmq-1` failed)
     not read: helm list, kubectl exec prodmq-1: timed out

@@ -55,7 +55,7 @@ pub(super) fn rows() -> Vec<Fault> {
                 "a broker is scaled away by hand, Khepri",
                 ON_KHEPRI,
                 |release| scale(release, 2),
-                "TWO-NODES",
+                "STOPPED-Q",
             )
         },
         Fault {
