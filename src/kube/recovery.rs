@@ -127,12 +127,6 @@ pub fn boot_standalone(target: &Target, pod: &str) -> Op {
     exec(target, pod, &["rabbitmqctl", "force_standalone_khepri_boot"])
 }
 
-/// Asks the broker in `pod` to remove another member from the cluster. The exit code proves
-/// nothing: 69 may mean that the member is removed.
-pub fn forget(target: &Target, pod: &str, broker: &str) -> Op {
-    exec(target, pod, &["rabbitmqctl", "forget_cluster_node", broker])
-}
-
 /// Makes a broker that has joined again a member of every quorum queue.
 pub fn grow_queues(target: &Target, pod: &str, broker: &str) -> Op {
     exec(target, pod, &["rabbitmq-queues", "grow", broker, "all"])

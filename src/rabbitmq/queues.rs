@@ -137,6 +137,8 @@ impl Display for Queue {
 pub struct QueueOverview {
     /// The queues that outlive their clients and a restart, as `VHOST NAME`.
     pub queues: Vec<String>,
+    /// Those of them with several members, which outlive the loss of a volume.
+    pub replicated: Vec<String>,
     /// The queues that clients cannot use, as `VHOST NAME`.
     pub leaderless: Vec<String>,
     /// The number of ready messages in all queues that answered.
@@ -146,11 +148,13 @@ pub struct QueueOverview {
 impl From<ClusterQueues> for QueueOverview {
     fn from(ClusterQueues { queues, .. }: ClusterQueues) -> Self {
         let lasting = queues.iter().filter(|queue| queue.durable && !queue.auto_delete);
+        let replicated = lasting.clone().filter(|queue| queue.members.len() > 1);
         let leaderless = queues.iter().filter(|queue| queue.state() != QueueState::Running);
         let counts = queues.iter().filter_map(|queue| queue.counts);
 
         Self {
             queues: lasting.map(Queue::title).collect(),
+            replicated: replicated.map(Queue::title).collect(),
             leaderless: leaderless.map(Queue::title).collect(),
             messages: counts.map(|counts| counts.ready).sum(),
         }

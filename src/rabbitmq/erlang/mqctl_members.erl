@@ -172,6 +172,7 @@ forget(#{<<"broker">> := Name}) ->
 
     %% The connection to a node that was switched off ends only after a minute.
     erlang:disconnect_node(Broker),
+    mqctl_versions:uses_khepri() =:= true orelse keep_streams_led_by(Broker),
     IsMember = fun() -> lists:member(Broker, mqctl_versions:members()) end,
     Result = IsMember() andalso (catch mqctl_versions:forget(Broker, node())),
     IsMember() andalso mqctl_errors:fail("the cluster did not forget the broker: ~ts", [mqctl_errors:cause(Result)]),
@@ -181,6 +182,19 @@ forget(#{<<"broker">> := Name}) ->
     [ catch delete_member(Queue, Broker, [])
       || Queue <- mqctl_queues:shared(), mqctl_queues:type(Queue) =:= stream, lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
     ok.
+
+
+%% RabbitMQ 3.10 deletes a stream together with the broker that its record names as the leader, also while the other members
+%% elect a new one. The record gets a process of this broker instead, until the coordinator writes the result of the election.
+keep_streams_led_by(Broker) ->
+    Redirect = fun(Name) ->
+                       [ mnesia:write(rabbit_durable_queue, amqqueue:set_pid(Stream, self()), write)
+                         || Stream <- mnesia:read(rabbit_durable_queue, Name, write),
+                            (catch amqqueue:qnode(Stream)) =:= Broker,
+                            mqctl_versions:member_brokers(Stream) =/= [Broker] ]
+               end,
+    [ {atomic, _} = mnesia:sync_transaction(Redirect, [amqqueue:get_name(Queue)])
+      || Queue <- mqctl_versions:durable_queues(), mqctl_queues:type(Queue) =:= stream ].
 
 
 %% Makes a broker that has started alone join the cluster of `peer`. Peer discovery does not, if the first pod is the new one.

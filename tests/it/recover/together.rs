@@ -139,7 +139,7 @@ fn accepts_the_loss_of_confirmed_queues() {
 /// Returns whether the command deletes a volume, a pod, or a member of the cluster or its queues.
 fn harms(call: &Call) -> bool {
     let words = [
-        "forget_cluster_node",
+        "mqctl_members:forget",
         "persistentvolumeclaim",
         " delete --ignore-not-found --grace-period",
     ];

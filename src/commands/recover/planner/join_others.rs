@@ -75,7 +75,7 @@ impl Recovery<'_> {
         let through = self.serving_pod();
         let broker = self.evidence.name_of(pod);
         Step::destroys(format!("forget {pod}"), "deletes its classic queues; then it can rejoin")
-            .try_run(recovery::forget(self.target, through, &broker))
+            .try_run(membership::forget(self.target, through, &broker))
             .repeat(membership::require_forgotten(self.target, through, &broker))
             .done(format!("{pod} forgotten"))
     }

@@ -110,7 +110,7 @@ fn leaderless_error(pod: &str, overview: &QueueOverview) -> Failure {
 pub(crate) struct MessageCounts {
     pub(crate) before: Option<QueueOverview>,
     pub(crate) after: Option<QueueOverview>,
-    /// The user confirmed a plan that deletes data, so missing queues are expected.
+    /// The user confirmed a plan that deletes data, so queues with one copy may be missing.
     pub(crate) is_loss_confirmed: bool,
 }
 
@@ -134,7 +134,9 @@ impl Finding for MessageCounts {
     }
 
     fn has_losses(&self) -> bool {
-        !self.is_loss_confirmed && !self.missing().is_empty()
+        let was_replicated =
+            |queue| self.before.iter().any(|before| before.replicated.contains(queue));
+        self.missing().into_iter().any(|queue| !self.is_loss_confirmed || was_replicated(queue))
     }
 
     fn hint(&self, profile: &str) -> Option<Text> {
@@ -150,8 +152,7 @@ impl Finding for MessageCounts {
 
         let missing = self.missing();
         if !missing.is_empty() {
-            let expected =
-                if self.is_loss_confirmed { ", as expected for lost volumes" } else { "" };
+            let expected = if self.has_losses() { "" } else { ", as expected for lost volumes" };
             warnings.push(format!(
                 "{} of {} queues missing{expected}: {}",
                 missing.len(),
@@ -193,6 +194,7 @@ mod tests {
         let queues = |names: &[&str], messages: u64| {
             Some(QueueOverview {
                 queues: names.iter().map(ToString::to_string).collect(),
+                replicated: vec!["/ a".to_owned()],
                 leaderless: Vec::new(),
                 messages,
             })
@@ -204,6 +206,9 @@ mod tests {
         assert!(lacks.has_losses(), "a new queue does not replace it");
         assert_eq!(lacks.warnings(), ["1 of 2 queues missing: `/ b`"]);
         assert!(!MessageCounts { is_loss_confirmed: true, ..lacks }.has_losses());
+
+        let lacks_replicated = counted(all(), queues(&["/ b"], 9));
+        assert!(MessageCounts { is_loss_confirmed: true, ..lacks_replicated }.has_losses());
 
         let taken = counted(all(), queues(&["/ a", "/ b"], 2));
         assert!(!taken.has_losses() && taken.warnings().len() == 1);

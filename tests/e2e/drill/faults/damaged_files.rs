@@ -86,7 +86,7 @@ fn damage(release: &Release, script: &str) {
 }
 
 /// The broker goes on writing to the old file, so it cannot undo the damage before it ends.
-fn zero(release: &Release, pattern: &str) {
+pub(super) fn zero(release: &Release, pattern: &str) {
     let replace = r#"head -c "$(stat -c %s "$file")" /dev/zero >zeros; mv zeros "$file""#;
     damage(release, &format!("for file in {pattern}; do {replace}; done"));
 }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::{CLOUDPIRATES, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
-use crate::harness::findings::DOCTOR;
+use crate::harness::findings::{DOCTOR, until_first};
 use crate::harness::nodes::SilentNode;
-use crate::harness::outage::halt;
+use crate::harness::outage::{eval, halt};
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
@@ -51,6 +51,15 @@ pub(super) fn rows() -> Vec<Fault> {
         replaced("the first broker is replaced, Khepri", ON_KHEPRI),
         replaced("the first broker is replaced", ON_MNESIA),
         replaced("the first broker is replaced, 3.10", ON_3_10),
+        Fault {
+            lost_volumes: &[2],
+            ..Fault::new(
+                "the recorded leader of a stream is replaced, 3.10",
+                ON_3_10,
+                damage_recorded_leader,
+                "DAMAGED-DATA",
+            )
+        },
         replaced("the first broker is replaced, operator", OPERATOR),
         replaced("the first broker is replaced, groundhog2k", GROUNDHOG2K),
     ]
@@ -75,6 +84,19 @@ fn replace_first(release: &mut Release) {
     let pod = release.world.pod(0);
     let find = format!("find /var/lib/rabbitmq/ -path '*/mqctl-copy-of-{pod}.*' -name msg_stores");
     assert_ne!(release.world.namespace.shell(pod, &find), "", "the volume has the copy");
+}
+
+/// The record of a stream names its old leader until an election has ended. Here it stays so.
+fn damage_recorded_leader(release: &mut Release) {
+    let on_last =
+        "persistent_term:put(old, rpc:call(lists:max(nodes()), erlang, whereis, [init])).";
+    eval(&release.world, "mq-0", on_last);
+    super::damaged_files::zero(release, "rabbit@*/schema.DAT");
+    until_first(&release.world, "DAMAGED-DATA");
+
+    let record = r#"[Stream] = ets:lookup(rabbit_durable_queue, {resource, <<"/">>, queue, <<"stream">>}),
+        mnesia:dirty_write(rabbit_durable_queue, amqqueue:set_pid(Stream, persistent_term:get(old)))."#;
+    eval(&release.world, "mq-0", record);
 }
 
 fn forget_by_hand(release: &mut Release) {
