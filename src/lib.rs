@@ -50,7 +50,7 @@ pub fn main() -> std::process::ExitCode {
 fn run(cli: &app::Cli) -> ExitCode {
     let result = Context::new(&cli.globals, app::operation_of(&cli.command)).and_then(|context| {
         plan_again_if_outdated(|| app::run(&cli.command, &context))
-            .map_err(|error| context.advise(error))
+            .map_err(|error| release::discovery::advise(&context, context.advise(error)))
     });
     result.unwrap_or_else(|error| ui::output::print_error(&error))
 }

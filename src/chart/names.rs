@@ -66,13 +66,13 @@ impl ResourceNames {
     /// Whether the pod belongs to the StatefulSet, even if its ordinal exceeds the profile's
     /// `replicas`.
     pub(crate) fn is_broker_pod(&self, pod: &str) -> bool {
-        is_numbered(pod, &self.stateful_set)
+        is_numbered(pod, &self.stateful_set) || self.pods.iter().any(|own| own == pod)
     }
 
     /// Whether the claim belongs to a broker pod and was created from this template.
     pub(crate) fn is_broker_volume(&self, claim: &str, template: &str) -> bool {
         let pod = claim.strip_prefix(template).and_then(|rest| rest.strip_prefix('-'));
-        pod.is_some_and(|pod| self.is_broker_pod(pod))
+        pod.is_some_and(|pod| self.is_broker_pod(pod)) || self.claims.iter().any(|own| own == claim)
     }
 }
 

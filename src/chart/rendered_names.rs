@@ -1,4 +1,5 @@
-//! Reads from the objects that a chart renders which names, labels and paths it uses.
+//! Reads from the objects that a chart renders, or that the cluster has, which names, labels and
+//! paths they use.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -85,7 +86,7 @@ impl RenderedNames {
         Ok(None)
     }
 
-    fn from_stateful_set(
+    pub(crate) fn from_stateful_set(
         set: &StatefulSet,
         broker: &Container,
         objects: &[Value],
@@ -93,19 +94,28 @@ impl RenderedNames {
         secret: &str,
     ) -> Self {
         let claim = data_claim(set, broker).map_or("data", |claim| &claim.metadata.name);
-        let mount = broker.volume_mounts.iter().find(|mount| mount.name == claim);
+        let of_template = broker.volume_mounts.iter().find(|mount| mount.name == claim);
+        let mount = of_template.or_else(|| data_mounts(broker).max_by_key(|it| it.path().len()));
         let volume = mount.map_or("/var/lib/rabbitmq", VolumeMount::path);
-        let headless = set.spec.service_name.as_deref().unwrap_or_default();
+
+        let for_clients = client_service(objects, set);
+        let governing = set.spec.service_name.as_deref().filter(|name| !name.is_empty());
+        let headless = governing.or(for_clients).unwrap_or(&set.metadata.name);
+
+        // A selector may have only expressions.
+        let selector = &set.spec.selector.match_labels;
+        let pod_labels =
+            if selector.is_empty() { &set.spec.template.metadata.labels } else { selector };
 
         Self {
             stateful_set: set.metadata.name.clone(),
-            client_service: client_service(objects, set).unwrap_or(headless).to_owned(),
+            client_service: for_clients.unwrap_or(headless).to_owned(),
             headless_service: headless.to_owned(),
             claim_template: claim.to_owned(),
             container: broker.name.clone(),
             volume: volume.to_owned(),
             data_dir: data_dir(broker, volume),
-            pod_labels: json!(set.spec.selector.match_labels),
+            pod_labels: json!(pod_labels),
             release_label: release_label(set, release).to_owned(),
             parallel: set.spec.is_parallel(),
             secret_keys: secret_keys(&set.spec.template.spec, secret),
@@ -132,13 +142,7 @@ pub(crate) fn data_claim<'a>(
     set: &'a StatefulSet,
     broker: &Container,
 ) -> Option<&'a ClaimTemplate> {
-    let data_dir =
-        broker.variable("RABBITMQ_MNESIA_BASE").or_else(|| broker.variable("RABBITMQ_MNESIA_DIR"));
-    let data_mounts = broker.volume_mounts.iter().filter(|mount| match data_dir {
-        Some(folder) => folder.starts_with(mount.path()),
-        None => mount.path().contains("lib/rabbitmq") || mount.path().contains("mnesia"),
-    });
-    let names: Vec<&String> = data_mounts.map(|mount| &mount.name).collect();
+    let names: Vec<&String> = data_mounts(broker).map(|mount| &mount.name).collect();
 
     let claims = set.spec.volume_claim_templates.as_slice();
     let mounted: Vec<_> =
@@ -148,6 +152,17 @@ pub(crate) fn data_claim<'a>(
         (_, [claim]) => Some(claim),
         _ => None,
     }
+}
+
+/// The mounts that may contain the broker's data.
+fn data_mounts(broker: &Container) -> impl Iterator<Item = &VolumeMount> {
+    let data_dir =
+        broker.variable("RABBITMQ_MNESIA_BASE").or_else(|| broker.variable("RABBITMQ_MNESIA_DIR"));
+    broker.volume_mounts.iter().filter(move |mount| match data_dir {
+        Some(folder) => folder.starts_with(mount.path()),
+        None if mount.path().ends_with(".erlang.cookie") => false,
+        None => mount.path().contains("lib/rabbitmq") || mount.path().contains("mnesia"),
+    })
 }
 
 /// The folder of the data folders. By default, RabbitMQ's official image has it in
@@ -160,19 +175,29 @@ fn data_dir(broker: &Container, volume: &str) -> String {
     }
 }
 
-/// The Service that leads clients to the pods: it has an address of its own and a port for AMQP.
+/// The Service that leads clients to the pods: it has an address of its own and a port for AMQP. One
+/// with the name of the workload counts even if its selector is wrong.
 fn client_service<'a>(objects: &'a [Value], set: &StatefulSet) -> Option<&'a str> {
     let pod = &set.spec.template.metadata;
-    let service = objects.iter().filter(|object| object["kind"] == "Service").find(|service| {
+    let is_for_amqp = |port: &Value| {
+        [&port["port"], &port["targetPort"], &port["name"]]
+            .into_iter()
+            .any(|field| field == 5672 || field == 5671 || field == "amqp")
+    };
+
+    let services = objects.iter().filter(|object| object["kind"] == "Service").filter(|service| {
         let spec = &service["spec"];
-        let mut selector = spec["selector"].as_object().into_iter().flatten();
+        let selects_pods = spec["selector"].as_object().is_some_and(|selector| {
+            selector.iter().all(|(label, value)| pod.label(label) == value.as_str())
+        });
         let mut ports = spec["ports"].as_array().into_iter().flatten();
 
         spec["clusterIP"] != "None"
-            && selector.all(|(label, value)| pod.label(label) == value.as_str())
-            && ports.any(|port| port["port"] == 5672 || port["port"] == 5671)
-    })?;
-    service["metadata"]["name"].as_str()
+            && (selects_pods || objects::name(service) == set.metadata.name)
+            && ports.any(is_for_amqp)
+    });
+    // Further Services, such as `NAME-external`, have longer names.
+    services.map(objects::name).min_by_key(|name| name.len())
 }
 
 /// A label of the StatefulSet whose value is the release's name, if possible one that its pods

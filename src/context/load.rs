@@ -52,6 +52,7 @@ impl Context {
             target = self.target(&profile)?;
         }
 
+        self.loaded.set(target.clone()).ok();
         self.profile_keys.set(profile.keys()).ok();
         self.require_known_cluster(&profile)?;
         Ok(Release::new(profile, target))

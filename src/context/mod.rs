@@ -14,6 +14,7 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubeconfig::{self, Kubeconfig};
 use crate::kube::operation_record::OperationKind;
+use crate::kube::target::{Origin, Target};
 use crate::profile::known_cluster::KnownCluster;
 use crate::system::clock;
 use crate::system::process::{CommandRunner, Program};
@@ -38,6 +39,8 @@ pub(crate) struct Context {
     kubeconfig: OnceLock<Kubeconfig>,
     /// The cluster that the `context` of the loaded profile has led to before.
     pub(crate) known: OnceLock<KnownCluster>,
+    /// The target of the profile that was loaded.
+    pub(crate) loaded: OnceLock<Target>,
     /// The keys of the profile that was loaded.
     profile_keys: OnceLock<ProfileKeys>,
 }
@@ -73,6 +76,7 @@ impl Context {
             home: variable("HOME").map(PathBuf::from),
             kubeconfig: OnceLock::new(),
             known: OnceLock::new(),
+            loaded: OnceLock::new(),
             profile_keys: OnceLock::new(),
         })
     }
@@ -144,6 +148,17 @@ impl Context {
     pub(crate) fn require_tools(&self) -> Result<()> {
         self.tools.require_installed(&Program::Kubectl)?;
         self.tools.require_installed(&Program::Helm)?;
+        self.require_kubectl()
+    }
+
+    /// Checks the same, but Helm only if the target may have a Helm release.
+    pub(crate) fn require_tools_for(&self, target: &Target) -> Result<()> {
+        if target.origin == Origin::Objects { self.require_kubectl() } else { self.require_tools() }
+    }
+
+    /// Checks that kubectl and a kubeconfig are available.
+    pub(crate) fn require_kubectl(&self) -> Result<()> {
+        self.tools.require_installed(&Program::Kubectl)?;
 
         let in_a_pod = variable("KUBERNETES_SERVICE_HOST").is_some();
         kubeconfig::require(&self.kubeconfig_files(), in_a_pod && self.globals.kubeconfig.is_none())

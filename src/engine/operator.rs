@@ -44,6 +44,7 @@ pub(crate) fn add_steps(release: &Release, state: &ClusterState, steps: Vec<Step
         exists: state.has_rabbitmq_cluster(),
         is_paused: state.is_operator_paused(),
         must_resume: false,
+        may_disown: release.profile.unmanaged().is_none(),
         has_owned_claims: !state.owned_claims().is_empty(),
     };
 
@@ -77,6 +78,8 @@ struct OperatorSteps<'a> {
     must_resume: bool,
     /// Whether the RabbitmqCluster owns volume claims, or will own those that are missing now.
     has_owned_claims: bool,
+    /// mqctl leaves the owners as they are in a release that it has not taken over.
+    may_disown: bool,
 }
 
 impl OperatorSteps<'_> {
@@ -123,7 +126,7 @@ impl OperatorSteps<'_> {
         if deploys && self.is_paused {
             self.resume();
         }
-        if (deploys || boots) && self.has_owned_claims {
+        if (deploys || boots) && self.has_owned_claims && self.may_disown {
             self.protect_volumes();
         }
     }

@@ -18,7 +18,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::{Kind, ObjectName};
 use crate::kube::op::{Effect, Needs, Op};
-use crate::kube::target::Target;
+use crate::kube::target::{Origin, Target};
 use crate::system::process::{CommandOutput, CommandSpec, Program, StdinPart};
 use crate::text::{Command, text};
 
@@ -133,7 +133,10 @@ pub fn list(target: &Target) -> CommandSpec {
     // The filter is a regular expression. Names in profiles have no special character, but other
     // releases may have dots.
     let filter = format!("^{}$", target.release.replace('.', r"\."));
-    call(target, &[&["list", "--filter", &filter, "--output", "json"], &ANY_STATE[..]].concat())
+    let args = [&["list", "--filter", &filter, "--output", "json"], &ANY_STATE[..]].concat();
+
+    let known_output = (target.origin == Origin::Objects).then_some("[]");
+    CommandSpec { known_output, ..call(target, &args) }
 }
 
 /// Reads all releases of the namespace, whatever their states are.

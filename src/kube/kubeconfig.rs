@@ -95,6 +95,12 @@ impl Kubeconfig {
         self.0["current-context"].as_str().filter(|context| !context.is_empty()).map(str::to_owned)
     }
 
+    /// The namespace that kubectl uses in this context without `--namespace`.
+    pub(crate) fn namespace(&self, context: &str) -> &str {
+        let entry = find(&self.0, "contexts", &context.into());
+        entry["context"]["namespace"].as_str().unwrap_or("default")
+    }
+
     pub(crate) fn contexts(&self) -> Vec<String> {
         entries(&self.0, "contexts")
             .filter_map(|context| context["name"].as_str().map(str::to_owned))

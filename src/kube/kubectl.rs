@@ -76,6 +76,15 @@ pub fn list(target: &Target, kinds: &str) -> CommandSpec {
     }
 }
 
+/// Reads objects in one namespace, or in all. `objects` has their kind, and perhaps a selector.
+pub fn list_in(target: &Target, namespace: Option<&str>, objects: &[&str]) -> CommandSpec {
+    let args = [&["get"], objects, &["--output", "json"]].concat();
+    match namespace {
+        Some(namespace) => call_with_flags(target, &["--namespace", namespace], &args),
+        None => call(target, &[&args[..], &["--all-namespaces"]].concat()),
+    }
+}
+
 /// Reads all objects of one kind, or of several kinds separated by commas.
 pub fn list_all(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--output", "json"])

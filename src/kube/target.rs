@@ -39,6 +39,19 @@ pub struct Target {
     /// the release's name.
     #[serde(skip)]
     pub has_operator: bool,
+    #[serde(skip)]
+    pub origin: Origin,
+}
+
+/// From where mqctl knows a release.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    #[default]
+    Profile,
+    /// From objects in the cluster that Helm has installed.
+    HelmRelease,
+    /// From other objects in the cluster. mqctl never starts Helm for them.
+    Objects,
 }
 
 impl Target {
@@ -98,9 +111,10 @@ impl Target {
     }
 
     /// Returns whether the broker pods have the release label. The pods of an external chart may
-    /// have other labels.
+    /// have other labels, and in a release without a profile other programs may have this one.
     pub(crate) fn labels_pods(&self) -> bool {
-        self.broker_selector.split(',').any(|label| label == self.selector())
+        self.origin == Origin::Profile
+            && self.broker_selector.split(',').any(|label| label == self.selector())
     }
 
     /// Returns the label selector for kubectl commands that change the broker pods.

@@ -207,7 +207,7 @@ fn redact_path(path: &mut String) {
 
 /// Returns the known word that the user probably meant. At most one letter, or one letter in three,
 /// may differ.
-pub(super) fn nearest<'w>(word: &str, words: &[&'w str]) -> Option<&'w str> {
+pub(crate) fn nearest<'w>(word: &str, words: &[&'w str]) -> Option<&'w str> {
     let lower = word.to_lowercase();
     let (distance, known) = words
         .iter()

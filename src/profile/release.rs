@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::Profile;
 use crate::chart::ResourceNames;
-use crate::kube::target::Target;
+use crate::kube::target::{Origin, Target};
 use crate::system::units::DnsLabel;
 
 /// A release as its profile describes it, with its place in a cluster and the names of its objects.
@@ -47,6 +47,11 @@ impl Profile {
             label: self.release_label(),
             broker_selector: self.pod_selector(),
             has_operator: self.uses_operator(),
+            origin: match &self.discovered {
+                None => Origin::Profile,
+                Some(discovered) if discovered.has_helm_release => Origin::HelmRelease,
+                Some(_) => Origin::Objects,
+            },
         }
     }
 }

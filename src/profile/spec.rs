@@ -7,6 +7,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde_json::{Map, Value};
 
+use super::discovered::Discovered;
 use super::exposure::Exposure;
 use super::shortcuts::Shortcut;
 use super::tls::CertificateOptions;
@@ -60,6 +61,8 @@ pub struct Profile {
     pub timeouts: Timeouts,
     /// Warnings about settings that are allowed, but may have unwanted effects.
     pub warnings: Vec<Warning>,
+    /// Set if the profile has no file, and describes what mqctl has found in the cluster.
+    pub discovered: Option<Box<Discovered>>,
 }
 
 /// The broker's container image.

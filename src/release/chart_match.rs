@@ -22,6 +22,9 @@ pub(crate) fn require_match(
     rendered: Option<&StatefulSetSpec>,
 ) -> Result<(), Failure> {
     let Release { profile, names, .. } = release;
+    if profile.discovered.is_some() {
+        return Ok(());
+    }
     let (Some(set), Some(next)) = (live.or(rendered), rendered.or(live)) else { return Ok(()) };
 
     // mqctl finds all objects of the release by this label. Pods get it from the pod template,

@@ -11,7 +11,7 @@ use crate::helm::record::ReleaseRecord;
 use crate::helm::removed_apis::{self, RemovedApi, ServedApis};
 use crate::helm::{HelmRelease, record_secrets};
 use crate::kube::kubectl;
-use crate::kube::target::Target;
+use crate::kube::target::{Origin, Target};
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 use crate::system::secret::SecretStore;
@@ -49,7 +49,9 @@ pub(crate) fn fetch(tools: &CommandRunner, release: &Release) -> Result<HelmReco
 /// The call that lists the records. The built-in chart needs none, because it has never used an API
 /// that was removed.
 pub(crate) fn call(release: &Release) -> Option<CommandSpec> {
-    (release.profile.chart != ChartRef::Builtin).then(|| record_secrets::list(&release.target))
+    let has_records = release.target.origin != Origin::Objects;
+    (has_records && release.profile.chart != ChartRef::Builtin)
+        .then(|| record_secrets::list(&release.target))
 }
 
 /// Reads the records from the reply to `call`. The API server is asked about each API in them that

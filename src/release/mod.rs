@@ -4,6 +4,7 @@
 pub mod catalogue;
 pub(crate) mod chart_match;
 pub mod credentials;
+pub(crate) mod discovery;
 pub mod drift;
 pub(crate) mod events;
 pub mod external_service;

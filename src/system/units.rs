@@ -233,6 +233,11 @@ impl ReleaseName {
     /// The maximum length in characters.
     pub const LONGEST: usize = 40;
 
+    /// Accepts any DNS label, because the limits matter only for a new release.
+    pub(crate) fn existing(text: &str) -> Result<Self, ParseError> {
+        text.parse::<DnsLabel>().map(|_| Self(text.to_owned()))
+    }
+
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -3,7 +3,7 @@
 
 use std::ffi::OsStr;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use super::{Command, shell};
 
@@ -19,7 +19,7 @@ static IS_PLUGIN: OnceLock<bool> = OnceLock::new();
 
 /// The flags that select the cluster and the namespace of this run. The commands that mqctl prints
 /// need them, too.
-static TARGET_FLAGS: OnceLock<String> = OnceLock::new();
+static TARGET_FLAGS: Mutex<String> = Mutex::new(String::new());
 
 /// The names of all commands. They come from the command line, which lies above this module.
 static COMMANDS: OnceLock<Vec<String>> = OnceLock::new();
@@ -47,11 +47,11 @@ pub(crate) fn set_target_flags(flags: [(&str, Option<&str>); 3]) {
             words.push_str(&format!(" --{flag} {}", shell::quote(value)));
         }
     }
-    TARGET_FLAGS.get_or_init(|| words);
+    *TARGET_FLAGS.lock().unwrap_or_else(PoisonError::into_inner) = words;
 }
 
-pub(super) fn target_flags() -> &'static str {
-    TARGET_FLAGS.get().map(String::as_str).unwrap_or_default()
+pub(super) fn target_flags() -> String {
+    TARGET_FLAGS.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
 /// The command line of this run without a flag. `None` if the user has not typed that flag.

@@ -15,10 +15,10 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::exposure::ExposedPort;
 use crate::profile::{Profile, Release};
-use crate::release::credentials;
 use crate::release::observe::{StateQuery, fetch_state, require_permissions_in};
 use crate::release::permissions::CONNECT_PERMISSIONS;
 use crate::release::state::ClusterState;
+use crate::release::{credentials, discovery};
 use crate::system::clock::interruptible_sleep;
 use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
@@ -46,7 +46,7 @@ Examples:
   mqctl connect prodmq --ui                   open the management page
   mqctl connect prodmq --exec -- ./client     run a client")]
 pub struct ConnectArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Include the password in the URLs, if stdout is a terminal
@@ -72,12 +72,12 @@ pub struct ConnectArgs {
 }
 
 pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     if args.reveal && !args.force {
         require_terminal()?;
     }
 
-    context.require_tools()?;
+    context.require_tools_for(&release.target)?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &CONNECT_PERMISSIONS))?;
     require_permissions_in(&CONNECT_PERMISSIONS, &state, &release.target)?;
     let pod = require_ready_pod(&release.profile, &state)?;

@@ -14,6 +14,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::profile::definitions::changes::{self, Change, ChangeKind};
 use crate::profile::definitions::content::read_document;
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile};
+use crate::release::discovery;
 use crate::release::observe::{StateQuery, fetch_state};
 use crate::text::{mqctl, shell};
 use crate::ui::output;
@@ -32,7 +33,7 @@ use crate::ui::page::Page;
   mqctl definitions diff prodmq --file backup.json     brokers and a backup
   mqctl definitions diff old.json new.json             two files")]
 pub struct DiffArgs {
-    /// Profile name (reads profiles/NAME.yaml), or the first of two files
+    /// Name of a profile, or of a release in the cluster, or the first of two files
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// The second of two files
@@ -85,14 +86,14 @@ fn compare_files(old: &Path, new: &Path) -> Result<Comparison> {
 }
 
 fn compare_brokers(args: &DiffArgs, context: &Context) -> Result<Comparison> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     let file = match &args.file {
         Some(file) => file.clone(),
         None => super::profile_file(&release.profile)?,
     };
     let desired = DefinitionsFile::new(file.clone(), &release.profile).read()?;
 
-    context.require_tools()?;
+    context.require_tools_for(&release.target)?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     let pod = require_ready_pod(&release.profile, &state)?;
     let exported = backup::fetch(context, &release.target, &pod.name)?;

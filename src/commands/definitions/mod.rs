@@ -20,6 +20,7 @@ use crate::profile::definitions::{
 };
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
+use crate::release::discovery;
 use crate::release::observe::{StateQuery, fetch_state, require_permissions};
 use crate::release::permissions::IMPORT_PERMISSIONS;
 use crate::release::state::{ClusterState, Unfinished};
@@ -71,7 +72,7 @@ pub enum DefinitionsCommand {
 #[command(after_help = "Example:
   mqctl definitions export prodmq --file backup.json     save a backup")]
 pub struct ExportArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Write this file (default: a new one in the folder of --backup-dir)
@@ -89,7 +90,7 @@ pub struct ExportArgs {
 #[command(after_help = "Example:
   mqctl definitions import prodmq --file backup.json     show the plan and ask")]
 pub struct ImportArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Read this file, an export of mqctl or RabbitMQ
@@ -106,7 +107,7 @@ pub struct ImportArgs {
   mqctl definitions sync prodmq                       add and change
   mqctl definitions sync prodmq --prune --dry-run     show what would be deleted")]
 pub struct SyncArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Delete definitions that the file lacks
@@ -128,7 +129,7 @@ pub(crate) fn run(args: &DefinitionsArgs, context: &Context) -> Result<ExitCode>
 }
 
 fn export(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
     let file = match &args.file {
         Some(file) => file.clone(),
@@ -136,7 +137,7 @@ fn export(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     };
     require_replaceable(&file, profile)?;
 
-    context.require_tools()?;
+    context.require_tools_for(&release.target)?;
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
     // The new cluster of a rebuild may lack its definitions, and must not replace the last backup.
     if args.file.is_none() && state.rebuild().is_some() {
@@ -220,12 +221,12 @@ fn require_replaceable(file: &Path, profile: &Profile) -> Result<(), Failure> {
 }
 
 fn import(args: &ImportArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     run_import(context, || prepare_import(context, &release, args.file.clone(), OnSurplus::Ignore))
 }
 
 fn sync(args: &SyncArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     let on_surplus = if args.prune { OnSurplus::Delete } else { OnSurplus::Report };
     run_import(context, || {
         let file = profile_file(&release.profile)?;
@@ -287,7 +288,7 @@ fn prepare_import(
         return Err(failure.into());
     }
 
-    context.require_tools()?;
+    context.require_tools_for(&release.target)?;
     let timeout = context.timeout_or(profile.timeouts.boot);
     let (state, pod, exported) = fetch_when_ready(context, release, timeout)?;
     let diff = pending::compare(context, target, &pod, &checked.content, &exported)?;

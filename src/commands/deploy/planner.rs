@@ -450,8 +450,12 @@ pub(crate) fn log_in(release: &Release) -> Step {
     let title = format!("login as {}", expected.username);
     let cluster = if release.profile.replicas == 1 { "1 broker" } else { "one cluster" };
 
-    Step::reads(title, "also checks members, alarms and Erlang cookie of each broker")
-        .done(format!("{cluster}, no alarm, logged in as {}", expected.username))
-        .id(health::STEP)
-        .action(VerifyHealth(expected))
+    let step = if expected.any_password {
+        Step::reads("check the health", "members, alarms and queues of each broker")
+            .done(format!("{cluster}, no alarm"))
+    } else {
+        Step::reads(title, "also checks members, alarms and Erlang cookie of each broker")
+            .done(format!("{cluster}, no alarm, logged in as {}", expected.username))
+    };
+    step.id(health::STEP).action(VerifyHealth(expected))
 }

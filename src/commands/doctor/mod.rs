@@ -15,7 +15,7 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
 use crate::release::verdict::Verdict;
-use crate::release::{chart_match, credentials};
+use crate::release::{chart_match, credentials, discovery};
 use crate::system::clock;
 use crate::ui::output;
 use collect::{DoctorInput, examine};
@@ -59,7 +59,7 @@ Examples:
   mqctl doctor prodmq --fail-on warning                   fail on warnings too
   mqctl doctor prodmq -o json | jq '.findings[].code'     print the codes only")]
 pub struct DoctorArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Repeat until the release is healthy or --timeout expires
@@ -126,9 +126,9 @@ fn examine_cluster(
     context: &Context,
     filter: &CodeFilter,
 ) -> Result<(Release, Snapshot)> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
-    context.require_tools()?;
+    context.require_tools_for(&release.target)?;
     let secrets = credentials::to_compare(context, &release)?.secrets;
 
     let input = DoctorInput { release: &release, secrets: &secrets };

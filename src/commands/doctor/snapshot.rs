@@ -146,11 +146,12 @@ impl Snapshot {
         let problems =
             Health { expected, target, names, state: &cluster, answers, secrets: local }.problems();
 
+        let workload = if profile.is_deployment() { "Deployment" } else { "StatefulSet" };
         let services = objects.iter().filter(|object| object["kind"] == "Service");
         let evidence = brokers.iter().map(|broker| broker.evidence.clone()).collect();
         Self {
             target: target.clone(),
-            set: find_object(&objects, "StatefulSet", &names.stateful_set),
+            set: find_object(&objects, workload, &names.stateful_set),
             headless: find_object(&objects, "Service", names.headless_service()),
             services: services.cloned().collect(),
             evidence: Evidence::assess(now, evidence),

@@ -8,8 +8,8 @@ use super::stop::{self, read_all_objects};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
-use crate::release::credentials;
 use crate::release::observe::require_permissions_for;
+use crate::release::{credentials, discovery};
 
 /// Start the brokers of a stopped release
 ///
@@ -24,15 +24,15 @@ Examples:
   mqctl start prodmq                         show the plan and ask
   mqctl start prodmq --yes --timeout 15m     for scheduled jobs")]
 pub struct StartArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
 
 pub(crate) fn run(args: &StartArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
-    context.require_tools()?;
+    context.require_tools_for(&release.target)?;
     let local = credentials::local(context, profile)?;
     let mut state = read_all_objects(context, &release)?;
 

@@ -14,8 +14,8 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{self, ErrorKind, Failure};
 use crate::kube::kubectl::{self, LogQuery};
 use crate::profile::Release;
-use crate::release::credentials;
 use crate::release::observe::secret_in_cluster;
+use crate::release::{credentials, discovery};
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
 use crate::text::mqctl;
@@ -41,7 +41,7 @@ Examples:
   mqctl logs prodmq --pod 0 --previous        show why a container restarted
   mqctl logs prodmq --level error -o json     print errors as JSON")]
 pub struct LogsArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Print new lines until Ctrl-C
@@ -72,7 +72,7 @@ pub enum Level {
 }
 
 pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     context.tools.require_installed(&Program::Kubectl)?;
     let pods = selected_pods(args, &release.names.pods)?;
 

@@ -12,6 +12,7 @@ use crate::commands::deploy::preconditions::require_started;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::release::discovery;
 use crate::release::permissions::RECOVER_PERMISSIONS;
 use crate::text::mqctl;
 use crate::ui::output;
@@ -41,7 +42,7 @@ const RESTART_SECONDS: u32 = 90;
   mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq     for scripts
   mqctl force-boot prodmq --broker prodmq-2 --via file           restart the container")]
 pub struct ForceBootArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Force the broker in this pod (default: the one that stopped last)
@@ -116,7 +117,9 @@ fn require_method(args: &ForceBootArgs, context: &Context) -> Result<ForceBootMe
         MethodChoice::File => Ok(ForceBootMethod::File),
         MethodChoice::StatefulSet => Ok(ForceBootMethod::StatefulSet),
         MethodChoice::Chart => {
-            if let Err(why) = context.load(args.name.as_deref())?.profile.force_boot_key() {
+            if let Err(why) =
+                discovery::load(context, args.name.as_deref())?.profile.force_boot_key()
+            {
                 let name = args.name.as_deref().unwrap_or("NAME");
                 let failure = Failure::before_changes(ErrorKind::Usage, why).hint(mqctl![
                     "force-boot",

@@ -16,7 +16,7 @@ use crate::release::observe::require_permissions_for;
 use crate::release::permissions::RECOVER_PERMISSIONS;
 use crate::release::state::recovery_note::clear_note;
 use crate::release::verdict::Verdict;
-use crate::release::{credentials, preview};
+use crate::release::{credentials, discovery, preview};
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
@@ -71,7 +71,7 @@ mod volume_reader;
   mqctl recover prodmq --strategy replace --broker 2             give up the data of prodmq-2
   mqctl recover prodmq --evidence-only -o json | jq .verdict     print the verdict only")]
 pub struct RecoverArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Recovery strategy; skips the prompt
@@ -185,6 +185,7 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
         Verdict::Healthy | Verdict::Unhealthy => {}
     }
 
+    discovery::require_stateful_set(&outage.release)?;
     require_started(&outage.release.profile, &outage.state)?;
     output::print_status(problem::page(&outage));
     // Without a strategy, mqctl shows the evidence even if the user cannot confirm helper pods.

@@ -28,7 +28,6 @@ use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::rabbitmq::versions::Series;
 use crate::release::chart_match;
-use crate::release::credentials;
 use crate::release::credentials::UnfinishedRotation;
 use crate::release::health::ExpectedHealth;
 use crate::release::health::fetch::{HealthQuery, HealthReport};
@@ -39,6 +38,7 @@ use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::release::state::recovery_note::RecoveryInProgress;
 use crate::release::state::{BrokerPod, ClusterState};
 use crate::release::verdict::FailedRead;
+use crate::release::{credentials, discovery};
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
@@ -74,7 +74,7 @@ impl Outage {
         helper_pods: bool,
         permissions: &[Permission],
     ) -> Result<Self> {
-        let release = context.load(name)?;
+        let release = discovery::load(context, name)?;
         let Release { profile, target, .. } = &release;
         context.tools.require_installed(&Program::Kubectl)?;
 
@@ -249,6 +249,8 @@ impl Outage {
         outgoing: &[String],
         timeout: Duration,
     ) -> Result<Plan, Failure> {
+        discovery::require_stateful_set(&self.release)?;
+
         let in_progress = self.recovery_in_progress();
         let input = RecoveryInput {
             command,

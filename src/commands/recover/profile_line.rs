@@ -18,6 +18,16 @@ pub(super) fn add_to(plan: &mut Plan, context: &Context, profile: &Profile) -> R
         return Ok(());
     }
 
+    if let Some(discovered) = &profile.discovered {
+        let source = discovered.source();
+        let line = format!(
+            "set podManagementPolicy to Parallel in {source} too, because Kubernetes \
+                            refuses to change it back"
+        );
+        plan.next_steps.push(line.into());
+        return Ok(());
+    }
+
     let line = profile.parallel_setting();
     let path = profile.path.display();
     let edited = edit::preview(context, profile, |old| profile::edit::with_setting(old, &line))?;

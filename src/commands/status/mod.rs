@@ -8,8 +8,8 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
-use crate::release::credentials;
 use crate::release::verdict::Verdict;
+use crate::release::{credentials, discovery};
 use crate::text::{Text, mqctl};
 use report::StatusReport;
 use watch::{Frame, watch};
@@ -35,7 +35,7 @@ Examples:
   mqctl status prodmq                           show the page
   mqctl status prodmq -o json | jq .verdict     print the verdict only")]
 pub struct StatusArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Keep the page up to date until Ctrl-C
@@ -44,8 +44,8 @@ pub struct StatusArgs {
 }
 
 pub(crate) fn run(args: &StatusArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
-    context.require_tools()?;
+    let release = discovery::load(context, args.name.as_deref())?;
+    context.require_tools_for(&release.target)?;
     let credentials = credentials::to_compare(context, &release)?;
 
     let fetch_report = || {

@@ -36,6 +36,26 @@ impl Container {
         self.env.iter().filter(|variable| variable.name == name).find_map(EnvVar::value)
     }
 
+    /// Counts what points to a RabbitMQ server. An exporter, the operator, a client or another
+    /// AMQP server has at most one of these signs.
+    pub(super) fn signs_of_broker(&self) -> usize {
+        let image = self.image.as_deref().unwrap_or_default();
+        let file = image.rsplit('/').next().unwrap_or(image);
+        let has_variable = |name| self.env.iter().any(|variable| variable.name == name);
+        let is_for_data = |path: &str| path.ends_with("lib/rabbitmq") || path.ends_with("/mnesia");
+
+        let signs = [
+            image.contains("rabbit") || self.name.contains("rabbit"),
+            file.split([':', '@']).next() == Some("rabbitmq"),
+            self.name == "rabbitmq",
+            self.has_port("5672") || self.has_port("5671"),
+            self.has_port("15672") || self.has_port("25672"),
+            has_variable("RABBITMQ_NODENAME") || has_variable("RABBITMQ_MNESIA_BASE"),
+            self.volume_mounts.iter().any(|mount| is_for_data(mount.path())),
+        ];
+        signs.into_iter().filter(|is_present| *is_present).count()
+    }
+
     pub fn has_port(&self, number: &str) -> bool {
         self.ports.iter().any(|port| port.container_port.0 == number)
     }

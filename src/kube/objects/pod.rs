@@ -75,6 +75,11 @@ impl Volume {
         std::iter::once(self).chain(self.projected.iter().flat_map(|projected| &projected.sources))
     }
 
+    /// The name of the PersistentVolumeClaim, if the volume is one.
+    pub fn claim(&self) -> Option<&str> {
+        self.other.get("persistentVolumeClaim")?["claimName"].as_str()
+    }
+
     /// Returns whether the content is lost with the pod. A volume without a source is an
     /// `emptyDir`.
     pub fn is_temporary(&self) -> bool {

@@ -19,13 +19,11 @@ pub struct StatefulSet {
 }
 
 impl StatefulSet {
-    /// Returns the container that runs RabbitMQ, by its name or its image.
+    /// Returns the container that runs RabbitMQ. A sidecar may have the same image, so the one with
+    /// the most signs of a broker counts, and of equal ones the first.
     pub fn broker_container(&self) -> Option<&Container> {
-        let pod = &self.spec.template.spec;
-        let is_broker = |container: &&Container| {
-            container.image.iter().chain([&container.name]).any(|text| text.contains("rabbitmq"))
-        };
-        pod.container("rabbitmq").or_else(|| pod.containers.iter().find(is_broker))
+        let containers = self.spec.template.spec.containers.iter().rev();
+        containers.filter(|it| it.signs_of_broker() >= 2).max_by_key(|it| it.signs_of_broker())
     }
 
     /// Parses the StatefulSet with this name, if it is among the objects.

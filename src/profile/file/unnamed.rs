@@ -11,21 +11,29 @@ use crate::ui::output;
 /// The commands that use the only profile. All others need its name, because they can delete data
 /// or lock clients out: an empty variable in `mqctl delete $NAME --yes` must not select a cluster.
 const NAME_IS_OPTIONAL: &[&str] = &[
+    "bundle",
     "check",
     "connect",
     "credentials show",
     "credentials verify",
     "definitions export",
     "doctor",
+    "force-boot",
     "inspect",
     "install",
     "logs",
     "plan",
     "profile check",
+    "recover",
+    "restart",
     "start",
     "status",
     "upgrade",
 ];
+
+pub(crate) fn is_name_optional(command: &str) -> bool {
+    NAME_IS_OPTIONAL.contains(&command)
+}
 
 /// Returns the path of the only profile, and tells the user about it.
 ///
@@ -40,7 +48,7 @@ pub(crate) fn only_profile(search_path: &SearchPath, command: &str) -> Result<Pa
             let hint = mqctl!["init", "prodmq"].comment("creates profiles/prodmq.yaml");
             Err(missing_name("no profile exists").hint(hint))
         }
-        [only] if NAME_IS_OPTIONAL.contains(&command) => {
+        [only] if is_name_optional(command) => {
             NOTICE.call_once(|| {
                 output::print_status(format!("using the only profile, {}", only.path.display()));
             });

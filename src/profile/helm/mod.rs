@@ -29,6 +29,9 @@ mod values;
 impl Profile {
     /// Chart and version for messages.
     pub fn chart_title(&self) -> String {
+        if let Some(discovered) = &self.discovered {
+            return discovered.chart.clone().unwrap_or_else(|| discovered.object());
+        }
         if let Some(copy) = &self.exported {
             return format!("{} {}", copy.reference, copy.version);
         }
@@ -140,6 +143,9 @@ impl Profile {
     /// The chart has no such value, or the value does not help. The error is a part of a sentence
     /// that says why.
     pub(crate) fn force_boot_key(&self) -> Result<Vec<&str>, String> {
+        if self.discovered.is_some() {
+            return Err("mqctl changes the values of a chart only with a profile".to_owned());
+        }
         self.chart
             .external()
             .ok_or("the built-in chart has no value for a force boot")?

@@ -18,7 +18,7 @@ impl Profile {
         let release = &self.release;
         let numbered = |prefix: &str| (0..self.replicas).map(|n| format!("{prefix}-{n}")).collect();
 
-        ResourceNames {
+        let mut names = ResourceNames {
             pods: numbered(&chart.stateful_set),
             claims: numbered(&format!("{}-{}", chart.claim_template, chart.stateful_set)),
             services: vec![chart.client_service, chart.headless_service],
@@ -35,7 +35,16 @@ impl Profile {
             volume: chart.volume,
             data_dir: chart.data_dir,
             user: self.chart.family().map_or(OFFICIAL_USER, |family| family.table().user),
+        };
+
+        let Some(discovered) = &self.discovered else { return names };
+        if let Some(pod) = &discovered.pod_of_deployment {
+            names.pods = vec![pod.clone()];
         }
+        if let Some(claim) = &discovered.single_claim {
+            names.claims = vec![claim.clone()];
+        }
+        names
     }
 
     /// The labels that only the broker pods of the release have.
@@ -89,6 +98,10 @@ impl Profile {
 
     /// The names that the chart renders. Only those of a custom chart come from Helm.
     fn chart_names(&self) -> RenderedNames {
+        if let Some(discovered) = &self.discovered {
+            return discovered.names.clone();
+        }
+
         let chart = match &self.chart {
             ChartRef::Builtin if self.uses_operator() => {
                 return builtin::operator_names(self.release.as_str());

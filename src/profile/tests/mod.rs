@@ -62,6 +62,7 @@ fn two_lines_are_a_valid_profile() {
     assert_eq!(
         profile,
         Profile {
+            discovered: None,
             name: "prodmq".to_owned(),
             path: PATH.into(),
             release: "prodmq".parse().unwrap(),

@@ -105,6 +105,7 @@ pub(super) fn check(
         shortcuts,
         timeouts: file.timeouts.clone(),
         warnings: Vec::new(),
+        discovered: None,
     };
     profile.warnings = warnings(file, &profile);
     Some(profile)

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
+use super::discovery::login;
 use super::observe::secret_in_cluster;
 use super::state::ClusterState;
 use crate::context::Context;
@@ -141,6 +142,10 @@ impl ResolvedCredentials {
 /// # Errors
 /// A source that fails, a secrets file with mistakes, a command that the user did not approve.
 pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
+    if profile.discovered.is_some() {
+        return of_pods(context, profile);
+    }
+
     let beside_profile = secrets_file::secrets_file_path(&profile.path, &profile.name);
     let file = secrets_file::real_path(&beside_profile)?;
     let from_file = secrets_file::read_file(&beside_profile)?;
@@ -178,6 +183,10 @@ pub(crate) fn local_to_compare(
     context: &Context,
     profile: &Profile,
 ) -> Result<ResolvedCredentials> {
+    if profile.discovered.is_some() {
+        return of_pods(context, profile);
+    }
+
     let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
     let mut from_file = secrets_file::read_file(&file)?;
     let is_approved = commands::are_approved(context, profile);
@@ -196,6 +205,14 @@ pub(crate) fn local_to_compare(
         }
     }
     resolve_all(context, profile, file, from_file, &wanted)
+}
+
+/// Without a profile, the pod template leads to the secrets.
+fn of_pods(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
+    let mut credentials =
+        resolve_all(context, profile, PathBuf::new(), SecretStore::default(), &[])?;
+    credentials.add_missing(login::fetch_secrets(context, profile)?, &CredentialOrigin::Cluster);
+    Ok(credentials)
 }
 
 fn resolve_all(
@@ -253,7 +270,7 @@ pub(crate) fn check_against_cluster(
     credentials.secrets.values.add_missing(&state.secret_values);
 
     let missing = credentials.to_generate();
-    if !missing.is_empty() && state.has_existing_data() {
+    if !missing.is_empty() && state.has_existing_data() && profile.unmanaged().is_none() {
         return Err(not_found_error(&missing, profile, state));
     }
     Ok(credentials)

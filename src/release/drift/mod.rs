@@ -31,9 +31,9 @@ pub(crate) struct DriftInput<'a> {
 }
 
 impl DriftInput<'_> {
-    /// The differences to report. A release that is not installed has none.
+    /// The differences to report. A release that is not installed, or has no profile, has none.
     pub(crate) fn differences(&self) -> Vec<Difference> {
-        if self.state.stateful_set.is_none() {
+        if self.state.stateful_set.is_none() || self.profile().discovered.is_some() {
             return Vec::new();
         }
         let mut differences = self.all();

@@ -44,7 +44,8 @@ impl ExpectedHealth {
             pods: release.names.pods.clone(),
             username: release.profile.credentials.username.clone(),
             any_cookie: release.profile.is_kept_by_broker(SecretKind::ErlangCookie),
-            any_password: false,
+            // The first user of another installation may be retired, and clients use their own.
+            any_password: release.profile.unmanaged().is_some(),
         }
     }
 

@@ -9,7 +9,7 @@ use crate::error::code::ErrorCode;
 use crate::error::error_code_of;
 use crate::helm;
 use crate::kube::objects::{self, ConfigMap, rabbitmq_cluster};
-use crate::kube::target::Target;
+use crate::kube::target::{Origin, Target};
 use crate::kube::{kubectl, operator, permissions};
 use crate::profile::Release;
 use crate::system::process::{CommandRunner, CommandSpec};
@@ -52,6 +52,11 @@ pub(crate) fn fetch_all_objects(
     query: &StateQuery<'_>,
 ) -> Result<ClusterState> {
     let target = &query.release.target;
+    // Discovery has counted the brokers, and their objects may have no label in common.
+    if target.origin != Origin::Profile {
+        return fetch_state(tools, query);
+    }
+
     let mut kinds = "statefulsets,pods,services,persistentvolumeclaims,secrets,leases".to_owned();
     if target.has_operator {
         kinds += &format!(",{}", operator::RESOURCE);

@@ -80,8 +80,9 @@ impl<'a> StateQuery<'a> {
     fn objects(&self) -> Vec<String> {
         let Release { profile, target, names } = self.release;
 
+        let workload = if profile.is_deployment() { "deployment" } else { "statefulset" };
         let mut objects = vec![
-            format!("statefulset/{}", names.stateful_set),
+            format!("{workload}/{}", names.stateful_set),
             format!("secret/{}", names.retired),
             format!("secret/{}", names.secret),
             format!("lease/{}", names.lease),
@@ -92,6 +93,7 @@ impl<'a> StateQuery<'a> {
             objects.push(operator::object(target));
         }
         objects.extend(names.services.iter().map(|name| format!("service/{name}")));
+        objects.dedup();
         objects.extend(names.pods.iter().map(|name| format!("pod/{name}")));
         objects.extend(names.claims.iter().map(|name| format!("persistentvolumeclaim/{name}")));
 

@@ -40,7 +40,7 @@ impl ClusterState {
 
         let name = objects::name(object);
         match objects::kind(object) {
-            "StatefulSet" if name == names.stateful_set => {
+            "StatefulSet" | "Deployment" if name == names.stateful_set => {
                 self.stateful_set = Some(BrokerSet::read(object)?);
             }
             rabbitmq_cluster::KIND => self.rabbitmq_cluster = Some(objects::read(object)?),

@@ -177,7 +177,7 @@ impl ClusterState {
     /// The chart that installed the release, if it is not the profile's chart. A Helm record that
     /// names no chart is ignored.
     pub(crate) fn foreign_chart(&self, profile: &Profile) -> Option<&str> {
-        let chart = self.release.as_ref()?.chart.as_str();
+        let chart = self.release.as_ref().filter(|_| profile.discovered.is_none())?.chart.as_str();
         (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
     }
 

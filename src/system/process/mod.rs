@@ -74,6 +74,8 @@ pub struct CommandSpec {
     pub limit: Duration,
     /// The working folder of the child process, if it is not that of mqctl.
     pub folder: Option<PathBuf>,
+    /// What the program would print. If this is set, mqctl does not start it.
+    pub known_output: Option<&'static str>,
 }
 
 impl CommandSpec {
@@ -85,6 +87,7 @@ impl CommandSpec {
             stdin: Stdin::default(),
             limit: Duration::from_secs(30),
             folder: None,
+            known_output: None,
         }
     }
 

@@ -108,6 +108,15 @@ impl CommandRunner {
         call: &CommandSpec,
         run: &mut dyn FnMut() -> Result<CommandOutput>,
     ) -> Result<CommandOutput> {
+        if let Some(output) = call.known_output {
+            let stdout = output.to_owned().into();
+            return Ok(CommandOutput {
+                code: Some(0),
+                stdout,
+                stderr: String::new(),
+                timed_out: false,
+            });
+        }
         if let Mode::Replay(recording) = &mut *self.mode() {
             return Ok(recording.take(call));
         }

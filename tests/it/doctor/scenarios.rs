@@ -156,6 +156,7 @@ impl Scenario {
     pub fn page(&self) -> String {
         let target = Target {
             has_operator: false,
+            origin: target::Origin::Profile,
             kubeconfig: None,
             context: Some("test".into()),
             namespace: "rabbitmq".into(),

@@ -120,6 +120,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 fn target() -> Target {
     Target {
         has_operator: false,
+        origin: mqctl::kube::target::Origin::Profile,
         kubeconfig: None,
         context: Some("test".into()),
         namespace: "mq".into(),

@@ -10,7 +10,7 @@ use crate::commands::doctor::snapshot::Snapshot;
 use crate::context::Context;
 use crate::helm::record_secrets;
 use crate::kube::kubectl;
-use crate::kube::target::Target;
+use crate::kube::target::{Origin, Target};
 use crate::release::verdict::FailedRead;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
@@ -59,7 +59,8 @@ pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attach
 fn calls(snapshot: &Snapshot) -> Vec<(&'static str, CommandSpec)> {
     let Snapshot { target, cluster, .. } = snapshot;
     // Without this selector, kubectl may list the objects of all applications in the namespace.
-    let own = Target { broker_selector: target.selector(), ..target.clone() };
+    let own =
+        Target { broker_selector: target.selector(), origin: Origin::Profile, ..target.clone() };
     let mut calls = vec![
         ("helm-version.txt", helm::version()),
         ("kubernetes-version.json", kubectl::versions(target)),

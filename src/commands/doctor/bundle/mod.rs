@@ -19,8 +19,8 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::Release;
-use crate::release::credentials;
 use crate::release::verdict::{self, FailedRead, Verdict};
+use crate::release::{credentials, discovery};
 use crate::system::atomic_file::{self, Readers};
 use crate::system::input_file::{self, Kind};
 use crate::text::printable::one_line;
@@ -57,7 +57,7 @@ Examples:
   mqctl bundle prodmq --file prodmq.tar.gz     save the evidence
   mqctl doctor --from-bundle prodmq.tar.gz     diagnose it on any computer")]
 pub struct BundleArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Write this file (default: RELEASE-bundle-TIME.tar.gz)
@@ -74,13 +74,13 @@ struct NewBundle {
 }
 
 pub(crate) fn run(args: &BundleArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
     let time = context.now().strftime("%Y-%m-%dT%H-%M-%SZ");
     let folder = format!("{}-bundle-{time}", release.name());
     let file = args.file.clone().unwrap_or_else(|| PathBuf::from(format!("{folder}.tar.gz")));
     require_replaceable(&file)?;
     atomic_file::require_writable(&file)?;
-    context.require_tools()?;
+    context.require_tools_for(&release.target)?;
 
     let secrets = credentials::to_compare(context, &release)?.secrets;
     let bundle = create(context, &DoctorInput { release: &release, secrets: &secrets })

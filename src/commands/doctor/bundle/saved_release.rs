@@ -15,6 +15,7 @@ use crate::chart::{
     ChartFamily, ChartMetadata, ChartRef, Contents, ExternalChart, RenderedNames, ValuesLayout,
 };
 use crate::context::Context;
+use crate::profile::discovered::Discovered;
 use crate::profile::{self, Profile, Release};
 use crate::system::pattern::pattern;
 use crate::system::yaml;
@@ -35,6 +36,9 @@ pub(super) struct SavedRelease {
     context_flag: Option<String>,
     namespace_flag: Option<String>,
     chart: SavedChart,
+    /// Takes the place of the profile and the chart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    discovered: Option<Box<Discovered>>,
 }
 
 /// It is empty for the built-in chart.
@@ -53,13 +57,21 @@ struct SavedChart {
 impl SavedRelease {
     pub(super) fn new(context: &Context, release: &Release) -> Result<Self> {
         let Release { profile, target, .. } = release;
+        let (document, namespace_flag) = match &profile.discovered {
+            Some(_) => (Value::Null, Some(target.namespace.clone())),
+            None => {
+                (profile::read_document(&profile.path)?.value, context.globals.namespace.clone())
+            }
+        };
+
         Ok(Self {
-            profile: profile::read_document(&profile.path)?.value.to_string(),
+            discovered: profile.discovered.clone(),
+            profile: document.to_string(),
             profile_path: profile.path.display().to_string(),
             context: target.context.clone(),
             kubeconfig_flag: target.kubeconfig.as_ref().map(|file| file.display().to_string()),
             context_flag: context.globals.context.clone(),
-            namespace_flag: context.globals.namespace.clone(),
+            namespace_flag,
             chart: SavedChart::new(profile),
         })
     }
@@ -83,9 +95,18 @@ impl SavedRelease {
         );
 
         let metadata = self.chart.metadata();
-        let mut profile = profile::read_with(&self.profile, self.profile_path.as_ref(), &|_| {
-            Ok(metadata.clone())
-        })?;
+        let mut profile = match self.discovered {
+            Some(discovered) => {
+                ensure!(
+                    (1..=256).contains(&discovered.replicas),
+                    "its number of brokers is invalid"
+                );
+                discovered.into_profile()?
+            }
+            None => profile::read_with(&self.profile, self.profile_path.as_ref(), &|_| {
+                Ok(metadata.clone())
+            })?,
+        };
         if let ChartRef::External(ExternalChart { dialect: ValuesLayout::Custom(custom), .. }) =
             &mut profile.chart
         {
@@ -109,6 +130,7 @@ impl SavedRelease {
         let names = &release.names;
         let rendered = [&names.stateful_set, &names.container]
             .into_iter()
+            .chain(&names.pods)
             .chain(&names.services)
             .chain(&names.claims);
         for name in rendered {

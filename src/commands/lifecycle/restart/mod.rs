@@ -9,8 +9,8 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, ClusterQueues};
-use crate::release::credentials;
 use crate::release::observe::require_permissions_for;
+use crate::release::{credentials, discovery};
 use crate::system::secret::SecretStore;
 use planner::RestartInput;
 
@@ -34,14 +34,14 @@ Examples:
   mqctl restart prodmq           show the plan and ask
   mqctl restart prodmq --yes     for scheduled jobs")]
 pub struct RestartArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
 
 pub(crate) fn run(args: &RestartArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
-    context.require_tools()?;
+    let release = discovery::load(context, args.name.as_deref())?;
+    context.require_tools_for(&release.target)?;
     let local = credentials::local(context, &release.profile)?;
     let mut state = read_all_objects(context, &release)?;
     let set = require_running_set(&release, &state)?;

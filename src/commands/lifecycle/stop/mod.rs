@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::engine::lease;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
+use crate::release::discovery;
 use crate::release::observe::{StateQuery, fetch_all_objects, require_permissions_for};
 use crate::release::permissions::STOP_PERMISSIONS;
 use crate::release::state::ClusterState;
@@ -30,14 +31,14 @@ Examples:
   mqctl stop prodmq           show the plan and ask
   mqctl stop prodmq --yes     for scheduled jobs")]
 pub struct StopArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
 
 pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
-    context.require_tools()?;
+    let release = discovery::load(context, args.name.as_deref())?;
+    context.require_tools_for(&release.target)?;
     let state = read_all_objects(context, &release)?;
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
@@ -52,6 +53,8 @@ pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
 /// Reads all objects of the release as soon as no other mqctl process changes it. Refuses if Helm
 /// may be running.
 pub(crate) fn read_all_objects(context: &Context, release: &Release) -> Result<ClusterState> {
+    discovery::require_stateful_set(release)?;
+
     let query = StateQuery::new(release, &STOP_PERMISSIONS);
     let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
     pending_release::require_no_running_helm(release, &state, context.now())?;

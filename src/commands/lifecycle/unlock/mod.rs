@@ -7,6 +7,7 @@ use crate::commands::deploy::steps::repair_record;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::helm::HelmRelease;
+use crate::release::discovery;
 use crate::release::helm_records;
 use crate::release::observe::{
     StateQuery, fetch_interrupted_upgrade, fetch_recovery_note, fetch_state, require_permissions,
@@ -34,14 +35,14 @@ Examples:
   mqctl unlock prodmq --dry-run     show who holds the lock
   mqctl unlock prodmq               show the plan and ask")]
 pub struct UnlockArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
 }
 
 pub(crate) fn run(args: &UnlockArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
-    context.require_tools()?;
+    let release = discovery::load(context, args.name.as_deref())?;
+    context.require_tools_for(&release.target)?;
     let query = StateQuery::new(&release, &UNLOCK_PERMISSIONS);
     let mut state = fetch_state(&context.tools, &query)?;
     require_permissions(&state, &release.target)?;

@@ -61,6 +61,9 @@ impl Recovery<'_> {
     }
 
     fn knows_keys_of(&self, secret: &str) -> bool {
+        if self.profile.unmanaged().is_some() {
+            return false;
+        }
         if secret == self.names.secret {
             return true;
         }

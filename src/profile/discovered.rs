@@ -1,0 +1,130 @@
+//! A release that mqctl has found in the cluster. Its live objects take the place of a profile.
+
+use std::path::PathBuf;
+
+use anyhow::{Result, anyhow};
+use serde::{Deserialize, Serialize};
+
+use super::{Image, Profile, draft};
+use crate::chart::{
+    ChartLocation, ChartRef, Contents, CustomChart, EmbeddedChart, ExternalChart, RenderedNames,
+    ValuesLayout,
+};
+use crate::kube::objects::pod::PodSpec;
+use crate::system::secret::SecretKind;
+use crate::system::units::ReleaseName;
+
+/// What the live objects say about a release. A bundle contains it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Discovered {
+    /// The name of the Helm release, or else of the RabbitmqCluster or the workload.
+    pub release: String,
+    pub namespace: String,
+    /// `NAME-VERSION`, if a label of the workload has it.
+    pub chart: Option<String>,
+    pub has_helm_release: bool,
+    pub has_operator: bool,
+    /// Whether mqctl keeps the credentials, so that some computer has a profile.
+    pub is_managed: bool,
+    pub repository: String,
+    pub tag: String,
+    /// The number of brokers while the release is neither stopped nor in a recovery.
+    pub replicas: u32,
+    pub username: String,
+    pub names: RenderedNames,
+    /// The only pod of a Deployment. `None` for a StatefulSet.
+    pub pod_of_deployment: Option<String>,
+    /// The volume claim of the only broker, if no template creates it.
+    pub single_claim: Option<String>,
+    /// The pod template, which leads to the credentials and may contain them.
+    #[serde(skip)]
+    pub pod: PodSpec,
+}
+
+impl Discovered {
+    /// Returns a profile that asks for nothing but what runs. It has no file, and no chart that
+    /// Helm could render.
+    ///
+    /// # Errors
+    /// A name is none that mqctl could give to its own objects.
+    pub(crate) fn into_profile(self) -> Result<Profile> {
+        let invalid = |expected| anyhow!("`{}`: {expected}", self.release.escape_debug());
+        let mut profile = Profile {
+            name: self.release.clone(),
+            path: PathBuf::new(),
+            release: ReleaseName::existing(&self.release).map_err(invalid)?,
+            namespace: self.namespace.parse().map_err(invalid)?,
+            chart: self.chart_ref(),
+            image: Image { repository: self.repository.clone(), tag: self.tag.clone() },
+            replicas: self.replicas,
+            ..draft::default_profile()?
+        };
+
+        if self.has_operator {
+            profile.embedded = EmbeddedChart::Operator;
+        }
+        profile.credentials.username.clone_from(&self.username);
+        profile.discovered = Some(Box::new(self));
+        Ok(profile)
+    }
+
+    /// Any chart but mqctl's own counts as a custom one, none of whose values is known.
+    fn chart_ref(&self) -> ChartRef {
+        if self.is_managed && self.chart.as_deref().and_then(EmbeddedChart::from_title).is_some() {
+            return ChartRef::Builtin;
+        }
+
+        let has_cookie_of_mqctl = self.is_managed && self.names.secret_keys.is_empty();
+        let custom = CustomChart {
+            values: Vec::new(),
+            policy: None,
+            force_boot: None,
+            kept_by_broker: Vec::from_iter(
+                (!has_cookie_of_mqctl).then_some(SecretKind::ErlangCookie),
+            ),
+            names: self.names.clone(),
+        };
+        ChartRef::External(ExternalChart {
+            location: ChartLocation::Local(PathBuf::new()),
+            name: String::new(),
+            version: String::new(),
+            dialect: ValuesLayout::Custom(Box::new(custom)),
+            metadata_error: None,
+            contents: Contents::default(),
+        })
+    }
+
+    /// The object that a user changes, as kubectl takes it, such as `statefulset/rabbitmq`.
+    pub(crate) fn object(&self) -> String {
+        if self.has_operator {
+            format!("rabbitmqcluster/{}", self.release)
+        } else if self.pod_of_deployment.is_some() {
+            format!("deployment/{}", self.names.stateful_set)
+        } else {
+            format!("statefulset/{}", self.names.stateful_set)
+        }
+    }
+
+    /// Where a change must be repeated so that it lasts.
+    pub(crate) fn source(&self) -> &'static str {
+        if self.is_managed {
+            "its profile"
+        } else if self.chart.is_some() || self.has_helm_release {
+            "the values of its chart"
+        } else {
+            "its manifests"
+        }
+    }
+}
+
+impl Profile {
+    /// The live facts of a release that mqctl has neither installed nor taken over.
+    pub(crate) fn unmanaged(&self) -> Option<&Discovered> {
+        self.discovered.as_deref().filter(|discovered| !discovered.is_managed)
+    }
+
+    pub(crate) fn is_deployment(&self) -> bool {
+        self.discovered.as_ref().is_some_and(|it| it.pod_of_deployment.is_some())
+    }
+}

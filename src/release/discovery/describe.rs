@@ -1,0 +1,114 @@
+//! Reads the names, the paths and the number of brokers from the objects of one workload.
+
+use anyhow::{Context as _, Result};
+use serde_json::Value;
+
+use super::{Workload, login};
+use crate::chart::RenderedNames;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::pod::Pod;
+use crate::kube::target::{INSTANCE, Target};
+use crate::kube::{kubectl, objects};
+use crate::profile::discovered::Discovered;
+use crate::profile::{Release, draft};
+use crate::release::state::pod::image_parts;
+use crate::system::secret::SecretStore;
+
+/// # Errors
+/// The Services and volume claims cannot be read, or a Deployment has several brokers.
+pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release> {
+    let Workload { set, release, namespace, .. } = workload;
+    let pod = &set.spec.template.spec;
+    let broker = set.broker_container().context("no container runs RabbitMQ")?;
+    let own_secret = format!("{release}-mqctl-credentials");
+
+    let target =
+        Target { namespace: namespace.clone(), ..context.target(&draft::default_profile()?)? };
+    let pods = if workload.is_deployment { ",pods" } else { "" };
+    let calls = [
+        kubectl::list_all(&target, &format!("services,persistentvolumeclaims{pods}")),
+        login::call(&target, pod, &own_secret),
+    ];
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+    if !kubectl::is_whole_list(&replies[0]) {
+        return Err(kubectl::from_output("kubectl get", &replies[0]).into());
+    }
+    let objects = kubectl::items(&replies[0]);
+    let sources = kubectl::items(&replies[1]);
+
+    let mut names = RenderedNames::from_stateful_set(set, broker, &objects, release, &own_secret);
+    // A Service may select pods by nothing but `app: NAME`, so mqctl's objects must not get that.
+    if !workload.has_helm_release {
+        INSTANCE.clone_into(&mut names.release_label);
+    }
+
+    let image = broker.image.as_deref().unwrap_or_default();
+    let (repository, tag) = image_parts(image).unwrap_or((image, "latest"));
+    let has_own_secret = sources.iter().any(|object| objects::name(object) == own_secret);
+    let replicas = usual_replicas(workload, &names, &objects);
+    let mount = broker.volume_mounts.iter().find(|mount| mount.path() == names.volume);
+    let claim = mount.and_then(|mount| pod.volume(mount)?.claim()).filter(|_| {
+        replicas == 1 && !set.spec.claim_names().contains(&names.claim_template.as_str())
+    });
+
+    let discovered = Discovered {
+        release: release.clone(),
+        namespace: namespace.clone(),
+        chart: workload.chart().map(str::to_owned),
+        has_helm_release: workload.has_helm_release,
+        has_operator: workload.has_operator,
+        is_managed: has_own_secret || pod.uses_secret(&own_secret),
+        repository: repository.to_owned(),
+        tag: tag.to_owned(),
+        replicas,
+        username: login::read(pod, &broker.name, &sources).username,
+        pod_of_deployment: pod_of_deployment(workload, &objects)?,
+        single_claim: claim.map(str::to_owned),
+        pod: pod.clone(),
+        names,
+    };
+    context.release(discovered.into_profile()?)
+}
+
+/// While no broker is ready, each volume counts as a broker. People scale a StatefulSet down during
+/// an outage, and a recovery must not overlook the volume with the newest data.
+fn usual_replicas(workload: &Workload, names: &RenderedNames, objects: &[Value]) -> u32 {
+    let requested = workload.set.spec.replicas.unwrap_or(1).max(1);
+    if workload.saved_replicas.is_some() || workload.set.status.ready_replicas > 0 {
+        return workload.saved_replicas.unwrap_or(requested).max(1);
+    }
+
+    let prefix = format!("{}-{}-", names.claim_template, names.stateful_set);
+    let ordinals = objects
+        .iter()
+        .filter(|object| objects::kind(object) == "PersistentVolumeClaim")
+        .filter_map(|claim| objects::name(claim).strip_prefix(&prefix)?.parse::<u8>().ok());
+    ordinals.map(|ordinal| u32::from(ordinal) + 1).fold(requested, u32::max)
+}
+
+/// The newest pod, or a name that no pod has.
+fn pod_of_deployment(workload: &Workload, objects: &[Value]) -> Result<Option<String>, Failure> {
+    if !workload.is_deployment {
+        return Ok(None);
+    }
+    let name = &workload.set.metadata.name;
+    if let Some(replicas @ 2..) = workload.set.spec.replicas {
+        let message = format!(
+            "Deployment `{name}` has {replicas} brokers, which get new names at each start; mqctl \
+             examines a Deployment only if it has one broker"
+        );
+        return Err(Failure::new(ErrorKind::Mismatch, message));
+    }
+
+    let selector = &workload.set.spec.selector.match_labels;
+    let newest = objects
+        .iter()
+        .filter(|object| objects::kind(object) == "Pod")
+        .filter_map(|object| Some(objects::read::<Pod>(object).ok()?.metadata))
+        .filter(|pod| pod.name.starts_with(name))
+        .filter(|pod| selector.iter().all(|(key, value)| pod.label(key) == Some(value)))
+        .max_by_key(|pod| pod.creation_timestamp.clone());
+    Ok(Some(newest.map_or_else(|| format!("{name}-0"), |pod| pod.name)))
+}

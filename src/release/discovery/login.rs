@@ -1,0 +1,193 @@
+//! Follows a pod template to the first user and the Erlang cookie of its broker.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use serde_json::Value;
+
+use crate::context::Context;
+use crate::kube::objects::container::{Container, SecretSource};
+use crate::kube::objects::pod::{PodSpec, Volume};
+use crate::kube::target::Target;
+use crate::kube::{kubectl, objects};
+use crate::profile::Profile;
+use crate::system::process::CommandSpec;
+use crate::system::secret::{self, Secret, SecretKind, SecretStore};
+
+// The variables of the official image and of Bitnami's, then the keys of rabbitmq.conf.
+const USERNAME: [&str; 3] = ["RABBITMQ_DEFAULT_USER", "RABBITMQ_USERNAME", "default_user"];
+const PASSWORD: [&str; 3] = ["RABBITMQ_DEFAULT_PASS", "RABBITMQ_PASSWORD", "default_pass"];
+const COOKIE: [&str; 3] = ["RABBITMQ_ERLANG_COOKIE", "RABBITMQ_ERL_COOKIE", "ERLANG_COOKIE"];
+
+/// RabbitMQ creates this user, with the same password, if it is told no other.
+const GUEST: &str = "guest";
+
+/// What a broker gets at its first boot. Its volume may have another password by now.
+pub(crate) struct Login {
+    pub(crate) username: String,
+    /// Lacks what the user may not read.
+    pub(crate) secrets: SecretStore,
+}
+
+/// Reads mqctl's Secret, and the Secrets and ConfigMaps that the pod uses.
+pub(crate) fn call(target: &Target, pod: &PodSpec, own_secret: &str) -> CommandSpec {
+    let mut names = BTreeSet::from([format!("secret/{own_secret}")]);
+    for (kind, source) in references(pod) {
+        names.insert(format!("{}/{}", kind.to_lowercase(), source.name()));
+    }
+    kubectl::get(target, &Vec::from_iter(names))
+}
+
+/// The secrets of a release for which mqctl keeps none.
+pub(crate) fn fetch_secrets(context: &Context, profile: &Profile) -> Result<SecretStore> {
+    let Some(discovered) = profile.unmanaged() else { return Ok(SecretStore::default()) };
+
+    let get = call(&context.target(profile)?, &discovered.pod, &profile.names().secret);
+    let reply = context.tools.run(&get, &SecretStore::default())?;
+    Ok(read(&discovered.pod, &discovered.names.container, &kubectl::items(&reply)).secrets)
+}
+
+/// `objects` are the answer to [`call`]. Sidecars do not count, because they have their own users.
+pub(crate) fn read(pod: &PodSpec, container: &str, objects: &[Value]) -> Login {
+    let mut settings = settings_in_files(pod, objects);
+    for container in pod.init_containers.iter().chain(pod.container(container)) {
+        settings.extend(variables(pod, container, objects));
+    }
+
+    // A script of the chart may read the files of a Secret.
+    let mut keys = BTreeMap::new();
+    for (kind, source) in references(pod).into_iter().filter(|(kind, _)| *kind == "Secret") {
+        keys.extend(content(objects, kind, source));
+    }
+
+    let username = USERNAME.iter().find_map(|name| settings.remove(*name));
+    let username = username.or_else(|| keys.remove("username"));
+    let mut secrets = SecretStore::default();
+    for (kind, names) in [(SecretKind::Password, PASSWORD), (SecretKind::ErlangCookie, COOKIE)] {
+        let mut usual_keys = secret::KEYS.iter().filter(|(_, other)| *other == kind);
+        let setting = names.iter().find_map(|name| settings.remove(*name));
+        if let Some(secret) = setting.or_else(|| usual_keys.find_map(|(key, _)| keys.remove(*key)))
+        {
+            secrets.insert(kind, secret);
+        }
+    }
+
+    let has_read_all =
+        references(pod).iter().all(|(kind, source)| find(objects, kind, source).is_some());
+    if has_read_all
+        && secrets.get(SecretKind::Password).is_none()
+        && username.is_none()
+        && let Some(password) = Secret::new(GUEST)
+    {
+        secrets.insert(SecretKind::Password, password);
+    }
+    Login { username: username.as_ref().map_or(GUEST, Secret::reveal).to_owned(), secrets }
+}
+
+/// The environment of a container. A variable `NAME_FILE` gives `NAME` the content of its file.
+fn variables(pod: &PodSpec, container: &Container, objects: &[Value]) -> BTreeMap<String, Secret> {
+    let mut variables = BTreeMap::new();
+    for from in &container.env_from {
+        for (kind, source) in either(from.secret_ref.as_ref(), from.config_map_ref.as_ref()) {
+            let entries = content(objects, kind, source).into_iter();
+            variables.extend(entries.map(|(key, value)| (format!("{}{key}", from.prefix), value)));
+        }
+    }
+
+    for variable in &container.env {
+        let from = &variable.value_from;
+        let (name, value) = match (variable.name.strip_suffix("_FILE"), variable.value()) {
+            (Some(name), Some(path)) => (name, mounted_file(pod, container, path, objects)),
+            (None, Some(text)) => {
+                let other = text.strip_prefix("$(").and_then(|rest| rest.strip_suffix(')'));
+                let expanded = other.and_then(|other| variables.get(other)).map(Secret::reveal);
+                (variable.name.as_str(), Secret::new(expanded.unwrap_or(text)))
+            }
+            (_, None) => {
+                let value = either(from.secret_key_ref.as_ref(), from.config_map_key_ref.as_ref())
+                    .find_map(|(kind, source)| content(objects, kind, source).remove(&source.key));
+                (variable.name.as_str(), value)
+            }
+        };
+        variables.extend(value.map(|value| (name.to_owned(), value)));
+    }
+    variables
+}
+
+fn mounted_file(
+    pod: &PodSpec,
+    container: &Container,
+    path: &str,
+    objects: &[Value],
+) -> Option<Secret> {
+    let mounts = container.volume_mounts.iter().filter(|mount| mount.contains(path));
+    let mount = mounts.max_by_key(|mount| mount.path().len())?;
+    let file = mount.sub_path.as_deref().or(path.get(mount.path().len() + 1..))?;
+
+    volume_references(pod.volume(mount)?).find_map(|(kind, source)| {
+        let renamed = source.items.iter().find(|item| item.path == file);
+        content(objects, kind, source).remove(renamed.map_or(file, |item| &item.key))
+    })
+}
+
+/// The lines `KEY = VALUE` of all files that end with `.conf`.
+fn settings_in_files(pod: &PodSpec, objects: &[Value]) -> BTreeMap<String, Secret> {
+    let files = pod
+        .volumes
+        .iter()
+        .flat_map(volume_references)
+        .flat_map(|(kind, source)| content(objects, kind, source))
+        .filter(|(name, _)| name.rsplit('.').next() == Some("conf"));
+
+    let mut settings = BTreeMap::new();
+    for (_, text) in files {
+        for (key, value) in text.reveal().lines().filter_map(|line| line.split_once('=')) {
+            let value =
+                Secret::new(value.trim().trim_matches('\'')).filter(|_| !value.contains("$("));
+            settings.extend(value.map(|value| (key.trim().to_owned(), value)));
+        }
+    }
+    settings
+}
+
+/// The kind of an object, and the place at which a pod uses it.
+type Reference<'a> = (&'static str, &'a SecretSource);
+
+fn references(pod: &PodSpec) -> Vec<Reference<'_>> {
+    let mut references: Vec<_> = pod.volumes.iter().flat_map(volume_references).collect();
+    for container in pod.all_containers() {
+        for from in &container.env_from {
+            references.extend(either(from.secret_ref.as_ref(), from.config_map_ref.as_ref()));
+        }
+        for from in container.env.iter().map(|variable| &variable.value_from) {
+            references
+                .extend(either(from.secret_key_ref.as_ref(), from.config_map_key_ref.as_ref()));
+        }
+    }
+    references.retain(|(_, source)| !source.name().is_empty());
+    references
+}
+
+fn volume_references(volume: &Volume) -> impl Iterator<Item = Reference<'_>> {
+    volume.sources().flat_map(|source| either(source.secret.as_ref(), source.config_map.as_ref()))
+}
+
+fn either<'a>(
+    secret: Option<&'a SecretSource>,
+    config_map: Option<&'a SecretSource>,
+) -> impl Iterator<Item = Reference<'a>> {
+    let sources = [("Secret", secret), ("ConfigMap", config_map)];
+    sources.into_iter().filter_map(|(kind, source)| Some((kind, source?)))
+}
+
+fn find<'a>(objects: &'a [Value], kind: &str, source: &SecretSource) -> Option<&'a Value> {
+    objects.iter().find(|it| objects::kind(it) == kind && objects::name(it) == source.name())
+}
+
+/// The keys of a Secret or a ConfigMap that contain text.
+fn content(objects: &[Value], kind: &str, source: &SecretSource) -> BTreeMap<String, Secret> {
+    let decode = if kind == "Secret" { Secret::from_base64 } else { Secret::new };
+    let data = find(objects, kind, source).and_then(|object| object["data"].as_object());
+    let entries = data.into_iter().flatten();
+    entries.filter_map(|(key, value)| Some((key.clone(), decode(value.as_str()?)?))).collect()
+}

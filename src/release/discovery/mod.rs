@@ -1,0 +1,182 @@
+//! Finds RabbitMQ in the cluster, for the commands that need no profile.
+//!
+//! [`Workloads`] lists what runs RabbitMQ, `describe` reads names and paths from the objects of one
+//! of them, and `login` follows its pod template to the credentials.
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::profile::errors::nearest;
+use crate::profile::{self, ProfileNotFound, Release, draft};
+use crate::text::{Command, Text, mqctl, text};
+use crate::ui::{output, prompt};
+
+pub(crate) use describe::describe;
+pub(crate) use workloads::{Workload, Workloads};
+
+mod describe;
+pub(crate) mod login;
+mod workloads;
+
+/// Returns the release of the profile with this name, or else the release in the cluster.
+///
+/// # Errors
+/// Neither exists, several releases are possible, or the cluster cannot be read.
+pub(crate) fn load(context: &Context, name: Option<&str>) -> Result<Release> {
+    let search_path = context.search_path();
+    let missing = name.and_then(|name| profile::find(name, None, &search_path).err());
+    let means_profile = match &missing {
+        // The name is a path.
+        Some(missing) => missing.searched.is_empty(),
+        None => name.is_some() || !profile::list(&search_path).is_empty(),
+    };
+    if means_profile || context.globals.profile.is_some() {
+        return context.load(name);
+    }
+
+    let workloads = list(context)?;
+    let candidates = workloads.named(name);
+    if candidates.is_empty() {
+        return Err(not_found(context, &workloads, missing.as_ref()).into());
+    }
+
+    let workload = choose(context, name, &candidates)?;
+    context.set_target_flags(Some(&workload.namespace));
+    describe(context, workload)
+}
+
+/// Lists the namespace of `--namespace`, or else all that the user may read.
+pub(crate) fn list(context: &Context) -> Result<Workloads> {
+    context.require_kubectl()?;
+    context.set_target_flags(None);
+    let target = context.target(&draft::default_profile()?)?;
+    Workloads::fetch(context, &target, context.globals.namespace.as_deref())
+}
+
+fn choose<'a>(
+    context: &Context,
+    name: Option<&str>,
+    candidates: &[&'a Workload],
+) -> Result<&'a Workload> {
+    let command = &context.globals.command;
+    let has_consent = context.globals.yes || context.globals.confirm.is_some();
+    let titles: Vec<String> = candidates.iter().map(|workload| workload.title()).collect();
+
+    let problem = match candidates {
+        [only] if name.is_some() => return Ok(only),
+        [only] if !has_consent || profile::is_name_optional(command) => {
+            output::print_status(format!("using the only release, {}", only.title()));
+            return Ok(only);
+        }
+        [_] => format!("`{command}` needs the name of the release if it does not ask"),
+        _ if context.may_ask() => return Ok(candidates[prompt::select("Release", &titles)?]),
+        _ => format!("several releases are possible:\n  {}", titles.join("\n  ")),
+    };
+
+    let mut failure = Failure::new(ErrorKind::Usage, problem).hint(candidates[0].command(command));
+    if command == "doctor" {
+        failure = failure.hint(mqctl!["doctor", "-A"].comment("checks all of them"));
+    }
+    Err(failure.into())
+}
+
+/// Names what exists instead, also in other namespaces than that of `--namespace`.
+fn not_found(
+    context: &Context,
+    searched: &Workloads,
+    missing: Option<&ProfileNotFound>,
+) -> Failure {
+    let scope = searched.scope();
+    let (kind, mut message) = match missing {
+        Some(missing) => {
+            (ErrorKind::InvalidProfile, format!("{missing}\nno release of this name in {scope}"))
+        }
+        None => (ErrorKind::Usage, format!("no profile exists, and no RabbitMQ runs in {scope}")),
+    };
+
+    let everywhere = context.globals.namespace.as_ref().and_then(|_| {
+        Workloads::fetch(context, &searched.target, None).ok().filter(|it| !it.is_restricted)
+    });
+    let existing = everywhere.as_ref().unwrap_or(searched);
+    if !existing.all.is_empty() {
+        let titles: Vec<String> = existing.all.iter().map(Workload::title).collect();
+        message += &format!("\nexisting releases: {}", titles.join(", "));
+    }
+
+    let names: Vec<&str> = existing.all.iter().map(|workload| workload.release.as_str()).collect();
+    let similar = missing.and_then(|missing| nearest(&missing.name, &names));
+    let hint = if let Some(missing) =
+        missing.filter(|it| !it.existing.is_empty() && similar.is_none())
+    {
+        missing.hint()
+    } else if let Some(workload) = existing.named(similar).first() {
+        // A guess must not lead to a change of another release.
+        let command = if context.operation.is_some() { "status" } else { &context.globals.command };
+        Some(workload.command(command).into())
+    } else if searched.is_restricted {
+        Some("pass --namespace: you may not list statefulsets in all namespaces".into())
+    } else if let Some(missing) = missing {
+        missing.hint()
+    } else {
+        Some(mqctl!["init", "prodmq"].comment("creates profiles/prodmq.yaml"))
+    };
+    Failure { hints: Vec::from_iter(hint), ..Failure::new(kind, message) }
+}
+
+/// Refuses a Deployment.
+pub(crate) fn require_stateful_set(release: &Release) -> Result<(), Failure> {
+    if !release.profile.is_deployment() {
+        return Ok(());
+    }
+
+    let message = format!(
+        "`{}` is a Deployment, and mqctl stops and starts only the brokers of a StatefulSet",
+        release.name()
+    );
+    let restart = release.target.kubectl(&["delete", "pod", &release.names.pods[0]]);
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(restart.comment("restarts the broker; data that is on no volume is lost")))
+}
+
+/// For a release that is not installed: returns the correction of its profile, if a release with
+/// the same name runs in another namespace, or one with a similar name in the same.
+pub(crate) fn correction(context: &Context, target: &Target) -> Option<Text> {
+    let workloads = Workloads::fetch(context, target, None).ok()?;
+    let (field, workload) = workloads.all.iter().find_map(|workload| {
+        let Workload { namespace, release, .. } = workload;
+        match (*namespace == target.namespace, *release == target.release) {
+            (false, true) if context.globals.namespace.is_none() => {
+                nearest(&target.namespace, &[namespace])?;
+                Some((Text::setting(format!("namespace: {namespace}")), workload))
+            }
+            (false, true) => Some((format!("--namespace {namespace}").into(), workload)),
+            (true, false) => {
+                nearest(&target.release, &[release])?;
+                Some((Text::setting(format!("release: {release}")), workload))
+            }
+            _ => None,
+        }
+    })?;
+    Some(text![field, "     ", Text::remark(format!("if you mean {}", workload.title()))])
+}
+
+/// Puts the [`correction`] before the hint to install a release.
+pub(crate) fn advise(context: &Context, mut error: anyhow::Error) -> anyhow::Error {
+    if let Some(failure) = error.downcast_mut::<Failure>()
+        && failure.code == Some(ErrorCode::NotInstalled)
+        && let Some(hint) = context.loaded.get().and_then(|target| correction(context, target))
+    {
+        failure.hints.insert(0, hint);
+    }
+    error
+}
+
+impl Workload {
+    /// `command` may have several words, such as `definitions export`.
+    pub(crate) fn command(&self, command: &str) -> Command {
+        Command::mqctl(command.split(' ')).args([&self.release, "-n", &self.namespace])
+    }
+}

@@ -1,0 +1,160 @@
+//! Lists the StatefulSets and Deployments that run RabbitMQ.
+
+use anyhow::Result;
+use serde_json::Value;
+
+use crate::context::Context;
+use crate::error::ErrorKind;
+use crate::kube::kubectl;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{self, ConfigMap, rabbitmq_cluster};
+use crate::kube::stop_note::StopNote;
+use crate::kube::target::Target;
+use crate::release::ownership;
+use crate::release::readable::require_whole;
+use crate::release::state::recovery_note::{self, RecoveryInProgress};
+use crate::system::secret::SecretStore;
+
+/// A StatefulSet or a Deployment that runs RabbitMQ.
+pub(crate) struct Workload {
+    /// The name of the RabbitmqCluster or the Helm release, or else of the workload itself.
+    pub(crate) release: String,
+    pub(crate) namespace: String,
+    pub(crate) has_helm_release: bool,
+    pub(crate) has_operator: bool,
+    pub(crate) is_deployment: bool,
+    /// A Deployment has the same fields, as far as mqctl reads them.
+    pub(crate) set: StatefulSet,
+    /// The number of brokers that a stop or a recovery has saved.
+    pub(super) saved_replicas: Option<u32>,
+}
+
+impl Workload {
+    fn read(object: &Value, namespace: &Value) -> Option<Self> {
+        let set: StatefulSet = objects::read(object).ok()?;
+        set.broker_container()?;
+        let metadata = &set.metadata;
+
+        // Before version 3.2, Helm set no annotation. Its label is also on what Argo CD renders, so
+        // it gives the name, but proves no Helm release.
+        let of_helm = ownership::release_of(object);
+        let of_old_helm = metadata.label("heritage").and(metadata.label("release"));
+        let has_operator = metadata.is_owned_by(rabbitmq_cluster::KIND);
+        let of_operator = metadata.name.strip_suffix("-server").filter(|_| has_operator);
+        let release = of_operator.or(of_helm).or(of_old_helm).unwrap_or(&metadata.name);
+
+        Some(Self {
+            release: release.to_owned(),
+            namespace: namespace.as_str()?.to_owned(),
+            has_helm_release: of_helm == Some(release),
+            has_operator,
+            is_deployment: objects::kind(object) == "Deployment",
+            saved_replicas: StopNote::read(object).map(|note| note.replicas),
+            set,
+        })
+    }
+
+    /// Reads the StatefulSet that an operation has saved, before it changed or deleted it.
+    fn read_saved(config_map: &Value) -> Option<Self> {
+        let notes: ConfigMap = objects::read(config_map).ok()?;
+        let of_recovery = RecoveryInProgress::read(&notes).map(|note| note.stateful_set);
+        let saved = of_recovery.or_else(|| recovery_note::saved_statefulset(&notes))?;
+
+        let workload = Self::read(&saved, &config_map["metadata"]["namespace"])?;
+        Some(Self { saved_replicas: workload.set.spec.replicas, ..workload })
+    }
+
+    /// `NAMESPACE/NAME`
+    pub(crate) fn title(&self) -> String {
+        format!("{}/{}", self.namespace, self.release.escape_debug())
+    }
+
+    /// The chart and its version, such as `rabbitmq-16.0.16`.
+    pub(crate) fn chart(&self) -> Option<&str> {
+        self.set.metadata.label("helm.sh/chart").or(self.set.metadata.label("chart"))
+    }
+
+    fn identity(&self) -> (String, String, bool) {
+        (self.namespace.clone(), self.set.metadata.name.clone(), self.is_deployment)
+    }
+}
+
+pub(crate) struct Workloads {
+    /// Sorted by namespace and name.
+    pub(crate) all: Vec<Workload>,
+    pub(super) target: Target,
+    /// `None` stands for all namespaces.
+    namespace: Option<String>,
+    /// The user may not read all namespaces, so only that of the kube context was read.
+    pub(crate) is_restricted: bool,
+}
+
+impl Workloads {
+    /// Only the StatefulSets must be readable.
+    pub(crate) fn fetch(
+        context: &Context,
+        target: &Target,
+        namespace: Option<&str>,
+    ) -> Result<Self> {
+        let calls = [
+            &["statefulsets"][..],
+            &["deployments"],
+            &["configmaps", "--selector", "app.kubernetes.io/managed-by=mqctl"],
+        ]
+        .map(|objects| kubectl::list_in(target, namespace, objects));
+        let replies = context.tools.run_all(&calls, &SecretStore::default());
+        let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+        context.stop_if_interrupted()?;
+
+        if !replies[0].success() {
+            let failure = kubectl::from_output("kubectl get statefulsets", &replies[0]);
+            if failure.kind != ErrorKind::PermissionDenied || namespace.is_some() {
+                return Err(failure.into());
+            }
+            let own = context.kubeconfig().namespace(target.context_name());
+            return Ok(Self { is_restricted: true, ..Self::fetch(context, target, Some(own))? });
+        }
+        require_whole(&replies[0])?;
+
+        // The saved copy comes first, and so replaces a StatefulSet that is half changed.
+        let mut all: Vec<Workload> =
+            kubectl::items(&replies[2]).iter().filter_map(Workload::read_saved).collect();
+        for object in replies[..2].iter().flat_map(kubectl::items) {
+            all.extend(Workload::read(&object, &object["metadata"]["namespace"]));
+        }
+        all.sort_by_key(Workload::identity);
+        all.dedup_by_key(|workload| workload.identity());
+        separate_namesakes(&mut all);
+
+        let namespace = namespace.map(str::to_owned);
+        Ok(Self { all, target: target.clone(), namespace, is_restricted: false })
+    }
+
+    /// The workloads that have this name, or whose release has it. All without a name.
+    pub(crate) fn named(&self, name: Option<&str>) -> Vec<&Workload> {
+        let has_name = |workload: &&Workload| {
+            name.is_none_or(|name| workload.release == name || workload.set.metadata.name == name)
+        };
+        self.all.iter().filter(has_name).collect()
+    }
+
+    /// Where mqctl has looked, for a sentence.
+    pub(crate) fn scope(&self) -> String {
+        match &self.namespace {
+            Some(namespace) => format!("namespace `{namespace}`"),
+            None => format!("kube context `{}`", self.target.context_name()),
+        }
+    }
+}
+
+/// A wrapper chart may contain several clusters. They must not share a Lease or saved evidence, so
+/// each counts as a release of its own.
+fn separate_namesakes(workloads: &mut [Workload]) {
+    let titles: Vec<String> = workloads.iter().map(Workload::title).collect();
+    for (workload, title) in workloads.iter_mut().zip(&titles) {
+        if titles.iter().filter(|other| *other == title).count() > 1 {
+            workload.release.clone_from(&workload.set.metadata.name);
+            workload.has_helm_release = false;
+        }
+    }
+}
