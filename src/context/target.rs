@@ -37,6 +37,7 @@ impl Context {
         };
 
         let namespace = self.globals.namespace.as_deref().map(parse_namespace).transpose()?;
+        let namespace = namespace.filter(|_| profile.discovered.is_none());
         Ok(profile.target(self.globals.kubeconfig.clone(), context, namespace))
     }
 

@@ -22,6 +22,7 @@ pub use step::{Condition, Impact, Step};
 mod consent;
 pub(crate) mod create_secret;
 pub(crate) mod execution;
+mod gitops;
 pub(crate) mod health;
 mod hooks;
 pub(crate) mod lease;
@@ -48,6 +49,8 @@ pub struct Plan {
     pub summary: String,
     pub steps: Vec<Step>,
     pub warnings: Vec<Text>,
+    /// Says that Argo CD or Flux may undo the steps.
+    pub sync_warning: Option<Text>,
     /// Explanations, drift and lint warnings, which are printed below the steps.
     pub notes: PlanNotes,
     /// The objects of the release that the plan creates, changes or removes.
@@ -75,12 +78,17 @@ impl Plan {
         steps: Vec<Step>,
     ) -> Self {
         let Release { profile, target, names } = release;
+        let mut steps = operator::add_steps(release, state, steps);
+        let sync = state.git_sync.as_ref();
+        let sync_warning = sync.and_then(|sync| gitops::add_steps(sync, target, &mut steps));
+
         Self {
             command,
             target: target.clone(),
             names: names.clone(),
             summary: String::new(),
-            steps: operator::add_steps(release, state, steps),
+            steps,
+            sync_warning,
             warnings: Vec::new(),
             notes: PlanNotes::default(),
             changes: Vec::new(),
@@ -119,6 +127,7 @@ impl Plan {
     /// plan.
     pub(crate) fn all_warnings(&self) -> Vec<Text> {
         let mut warnings = self.warnings.clone();
+        warnings.extend(self.sync_warning.clone());
         if self.protected && self.impact() == Impact::Destructive {
             let remark = format!(
                 "`{}` is protected: this plan runs only if you type its name at a terminal",

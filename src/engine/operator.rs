@@ -181,7 +181,7 @@ fn wait_until_uninstalled(target: &Target) -> Op {
     kubectl::delete(target, &objects)
 }
 
-fn effect_of(action: &Action) -> &Effect {
+pub(super) fn effect_of(action: &Action) -> &Effect {
     match action {
         Action::Do(op) | Action::Try(op) | Action::Repeat(op) | Action::RepeatWhileBooting(op) => {
             op.effect()

@@ -85,6 +85,21 @@ pub fn list_in(target: &Target, namespace: Option<&str>, objects: &[&str]) -> Co
     }
 }
 
+/// Reads one kind like `list_in`. With `is_raw`, kubectl passes the answer on without converting
+/// it, which takes most of its time for many objects. The objects then have no `kind`.
+pub fn list_many(
+    target: &Target,
+    namespace: Option<&str>,
+    (api, kind): (&str, &str),
+    is_raw: bool,
+) -> CommandSpec {
+    match namespace {
+        _ if !is_raw => list_in(target, namespace, &[kind]),
+        Some(namespace) => get_raw(target, &format!("{api}/namespaces/{namespace}/{kind}")),
+        None => get_raw(target, &format!("{api}/{kind}")),
+    }
+}
+
 /// Reads all objects of one kind, or of several kinds separated by commas.
 pub fn list_all(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--output", "json"])
@@ -113,11 +128,6 @@ pub fn list_node_events(target: &Target) -> CommandSpec {
     let args =
         ["get", "events", "--field-selector", "involvedObject.kind=Node", "--output", "json"];
     call_with_flags(target, &["--namespace", "default"], &args)
-}
-
-/// Reads all objects of one kind in all namespaces.
-pub fn list_everywhere(target: &Target, kind: &str) -> CommandSpec {
-    call(target, &["get", kind, "--all-namespaces", "--output", "json"])
 }
 
 /// Prints the answer of the API server for this path as it is.

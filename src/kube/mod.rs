@@ -2,6 +2,7 @@
 
 pub mod annotations;
 mod errors;
+pub mod gitops;
 pub mod helper_pod;
 pub(crate) mod kubeconfig;
 pub mod kubectl;

@@ -72,6 +72,11 @@ impl Command {
         self.program != Program::Other
     }
 
+    /// The first word after `mqctl`. `None` for another program.
+    pub(crate) fn of_mqctl(&self) -> Option<&str> {
+        self.words.first().map(String::as_str).filter(|_| self.is_mqctl())
+    }
+
     /// The command with `   # comment`.
     pub fn comment(self, comment: impl fmt::Display) -> Text {
         Text::from(self).comment(comment)

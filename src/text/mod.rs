@@ -79,6 +79,15 @@ impl Text {
         self.0.iter().filter_map(step).collect()
     }
 
+    /// Returns the settings, also those that only describe a change.
+    pub(crate) fn settings(&self) -> Vec<&str> {
+        let settings = self.0.iter().filter_map(|span| match span {
+            Span::Setting(setting) => Some(setting.as_str()),
+            _ => None,
+        });
+        settings.collect()
+    }
+
     pub fn push(&mut self, more: impl Into<Self>) {
         self.0.extend(more.into().0);
     }

@@ -26,6 +26,7 @@ mod chart;
 mod credentials;
 mod definitions;
 mod diagnosis;
+mod discovery;
 mod documentation;
 mod drill;
 mod families;
@@ -47,6 +48,7 @@ fn main() -> std::process::ExitCode {
         ("drill", drill::tests()),
         ("migrate", migrate::tests()),
         ("families", families::tests()),
+        ("discovery", discovery::tests()),
         ("upgrade", upgrade::tests()),
         ("lifecycle", lifecycle::tests()),
         ("chart", chart::tests()),

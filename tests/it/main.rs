@@ -24,6 +24,7 @@ mod cli;
 mod connect;
 mod credentials;
 mod definitions;
+mod discovery;
 mod doctor;
 mod documentation;
 mod errors;

@@ -156,6 +156,12 @@ fn find_password(context: &Context, profile: &Profile, state: ClusterState) -> R
     }
 
     credentials::local(context, profile)?.secrets.remove(SecretKind::Password).ok_or_else(|| {
+        if profile.unmanaged().is_some() {
+            let message = "no variable or Secret of the pods that you may read has a password";
+            let hint =
+                mqctl!["connect", profile.name].comment("forwards the ports without a login");
+            return Failure::new(ErrorKind::Mismatch, message).hint(hint).into();
+        }
         Failure::new(ErrorKind::Mismatch, "neither the profile nor mqctl's Secret has the password")
             .hint(mqctl!["credentials", "adopt", profile.name])
             .into()

@@ -24,6 +24,7 @@ use page::{CodeFilter, Diagnosis};
 use snapshot::Snapshot;
 use unknown::unknown;
 
+mod all_releases;
 pub(crate) mod bundle;
 mod collect;
 mod failure;
@@ -38,6 +39,7 @@ pub mod rules;
 pub mod snapshot;
 pub(crate) mod unknown;
 pub(crate) mod unread;
+mod without_profile;
 
 /// The pause between two examinations. Each of them starts a VM in every broker's container.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -54,6 +56,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 #[command(after_help = "\
 Examples:
   mqctl doctor prodmq                                     diagnose once
+  mqctl doctor -A                                         diagnose all releases
   mqctl doctor prodmq --wait --timeout 5m                 repeat until the release is healthy
   mqctl doctor prodmq --only COOKIE --only SPLIT          check two codes only
   mqctl doctor prodmq --fail-on warning                   fail on warnings too
@@ -62,6 +65,9 @@ pub struct DoctorArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
+    /// Diagnose every RabbitMQ in the cluster, from its live objects
+    #[arg(short = 'A', long, conflicts_with_all = ["name", "wait", "from_bundle"])]
+    pub all_namespaces: bool,
     /// Repeat until the release is healthy or --timeout expires
     #[arg(long)]
     pub wait: bool,
@@ -99,12 +105,22 @@ pub(crate) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
         strict: args.fail_on == FailOn::Warning,
     };
 
+    if args.all_namespaces {
+        return all_releases::run(args, context, &filter);
+    }
+
     let (release, snapshot) = if let Some(file) = &args.from_bundle {
         let (release, snapshot) = bundle::examine_file(context, file)?;
         output::print_status(format!("{} shows the state at {}", file.display(), snapshot.now));
         (release, snapshot)
     } else {
-        examine_cluster(args, context, &filter)?
+        let release = discovery::load(context, args.name.as_deref())?;
+        context.require_tools_for(&release.target)?;
+        let secrets = credentials::to_compare(context, &release)?.secrets;
+        let input = DoctorInput { release: &release, secrets: &secrets };
+        let snapshot = examine_cluster(args, context, &input, &filter)
+            .map_err(|error| unknown(context, "Findings", &release.target, error))?;
+        (release, snapshot)
     };
     if snapshot.cluster.foreign_chart(&snapshot.profile).is_none() {
         chart_match::require_match(&release, snapshot.cluster.stateful_set_spec(), None)?;
@@ -112,28 +128,28 @@ pub(crate) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
 
     let diagnosis = Diagnosis::new(&release.target, &snapshot, &filter);
     print(context, &diagnosis);
+    Ok(exit_code(args, &diagnosis))
+}
 
+fn exit_code(args: &DoctorArgs, diagnosis: &Diagnosis<'_>) -> ExitCode {
     let has_warnings = diagnosis.highest_severity() == Some(Severity::Warning);
-    Ok(match diagnosis.verdict() {
+    match diagnosis.verdict() {
         Verdict::Healthy if args.detailed_exitcode && has_warnings => ExitCode::ChangesFound,
         verdict => verdict.outcome(ExitCode::ErrorsFound),
-    })
+    }
 }
 
 /// With `--wait`, returns the first healthy examination, or the last one within the time limit.
 fn examine_cluster(
     args: &DoctorArgs,
     context: &Context,
+    input: &DoctorInput<'_>,
     filter: &CodeFilter,
-) -> Result<(Release, Snapshot)> {
-    let release = discovery::load(context, args.name.as_deref())?;
-    let Release { profile, target, .. } = &release;
-    context.require_tools_for(&release.target)?;
-    let secrets = credentials::to_compare(context, &release)?.secrets;
+) -> Result<Snapshot> {
+    let Release { profile, target, .. } = input.release;
 
-    let input = DoctorInput { release: &release, secrets: &secrets };
     let examine_once = || {
-        let snapshot = examine(context, &input)?;
+        let snapshot = examine(context, input)?;
         // A broker that does not run yet may still fail.
         let is_done = snapshot.all_brokers_run()
             && Diagnosis::new(target, &snapshot, filter).verdict() == Verdict::Healthy;
@@ -141,11 +157,14 @@ fn examine_cluster(
     };
     let timeout =
         if args.wait { context.timeout_or(profile.timeouts.boot) } else { Duration::ZERO };
-    let snapshot = clock::poll(timeout, |_| PAUSE, || context.stop_if_interrupted(), examine_once)
-        .map_err(|error| unknown(context, "Findings", target, error))?;
+    let mut snapshot =
+        clock::poll(timeout, |_| PAUSE, || context.stop_if_interrupted(), examine_once)?;
 
-    credentials::warn_if_outdated(profile, &secrets, &snapshot.cluster);
-    Ok((release, snapshot))
+    if !snapshot.cluster.has_existing_data() {
+        snapshot.correction = discovery::correction(context, target);
+    }
+    credentials::warn_if_outdated(profile, input.secrets, &snapshot.cluster);
+    Ok(snapshot)
 }
 
 fn print(context: &Context, diagnosis: &Diagnosis<'_>) {

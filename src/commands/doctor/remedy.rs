@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::finding::with_remark;
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::chart::settings::{self, Place, Setting};
+use crate::commands::doctor::without_profile;
 use crate::commands::recover::strategy;
 use crate::error::code::ErrorCode;
 use crate::release::catalogue::{self, ComputedFix, Match, Origin, Subject};
@@ -85,9 +86,14 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
 pub(super) fn more_memory(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Text {
     const MI: u64 = 1 << 20;
 
-    let doubled = broker.memory_limit().unwrap_or(512 * MI) / (MI / 2);
-    let limit = Setting::new(Place::Resources, &["limits", "memory"], format!("{doubled}Mi"));
-    snapshot.upgrade_with_setting(limit)
+    let doubled = format!("{}Mi", broker.memory_limit().unwrap_or(512 * MI) / (MI / 2));
+    without_profile::set_memory(snapshot, broker, &doubled).unwrap_or_else(|| {
+        snapshot.upgrade_with_setting(Setting::new(
+            Place::Resources,
+            &["limits", "memory"],
+            doubled,
+        ))
+    })
 }
 
 /// A pod, and the message about it.

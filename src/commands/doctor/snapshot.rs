@@ -72,6 +72,8 @@ pub struct Snapshot {
     pub problems: Vec<Finding>,
     /// Reads without a usable answer.
     pub failed_reads: Vec<FailedRead>,
+    /// The change of the profile that leads to a release which exists, if this one does not.
+    pub correction: Option<Text>,
     /// The command to run if the brokers refuse the profile's password.
     pub password_fix: Text,
     /// The Erlang cookies that are stored outside the brokers: where each is stored, and its
@@ -155,6 +157,7 @@ impl Snapshot {
             headless: find_object(&objects, "Service", names.headless_service()),
             services: services.cloned().collect(),
             evidence: Evidence::assess(now, evidence),
+            correction: None,
             password_fix: password_fix(profile, &cluster, local),
             cookies: stored_cookies(profile, &cluster, local),
             profile: profile.clone(),

@@ -6,6 +6,11 @@ use serde::Serialize;
 
 use super::listed::Listed;
 use crate::chart::EmbeddedChart;
+use crate::chart::lookup::LookupPolicy;
+use crate::commands::status;
+use crate::context::Context;
+use crate::kube::target::INSTANCE;
+use crate::release::discovery::{self, Workload};
 use crate::release::state::pod::image_parts;
 use crate::release::verdict::Verdict;
 use crate::text::Command;
@@ -67,53 +72,51 @@ pub(super) struct Entry {
     image_tag: Option<String>,
     replicas: u32,
     ready_pods: u32,
-    /// `None` without a profile or without brokers.
+    /// `None` without brokers.
     verdict: Option<&'static str>,
     managed_by: ManagedBy,
     profile: Option<String>,
     pub(super) next: Option<Command>,
+    #[serde(skip)]
+    workload: Option<Workload>,
 }
 
 impl Entry {
     pub(super) const HEADINGS: [&str; 7] =
         ["namespace", "release", "chart", "version", "ready", "health", "managed"];
 
-    /// Reads a StatefulSet. Returns `None` if it does not run RabbitMQ.
-    pub(super) fn from_stateful_set(set: &Listed, profiles: &[LocalProfile]) -> Option<Self> {
-        let image = set.spec.broker_image()?;
-        let metadata = &set.metadata;
+    pub(super) fn from_workload(workload: Workload, profiles: &[LocalProfile]) -> Self {
+        let Workload { namespace, release, set, .. } = &workload;
+        let instance = set.metadata.label(INSTANCE).or(set.metadata.label("release"));
+        let image = set.broker_container().and_then(|broker| broker.image.as_deref());
 
-        // The operator copies Helm's annotations from its resource to the StatefulSet.
-        let has_operator = metadata.has_operator()
-            && metadata.chart().and_then(EmbeddedChart::from_title).is_none();
-        let release = if has_operator { None } else { metadata.helm_release() };
-        let name = if has_operator {
-            metadata.label("app.kubernetes.io/name")
-        } else {
-            release.or(metadata.release_label())
+        // Argo CD may have rendered the chart of a profile.
+        let of_label = instance.filter(|_| !workload.has_helm_release);
+        let profile = find_profile(profiles, namespace, release)
+            .or_else(|| find_profile(profiles, namespace, of_label?));
+        let is_adopted = workload.chart().and_then(EmbeddedChart::from_title).is_some();
+        let managed_by = match profile {
+            _ if workload.has_operator && !is_adopted => ManagedBy::Operator,
+            Some(_) => ManagedBy::Profile,
+            None if workload.has_helm_release => ManagedBy::Helm,
+            None => ManagedBy::Other,
         };
 
-        let profile = name.and_then(|name| find_profile(profiles, &metadata.namespace, name));
-        let managed_by = match (profile, release) {
-            _ if has_operator => ManagedBy::Operator,
-            (Some(_), _) => ManagedBy::Profile,
-            (None, Some(_)) => ManagedBy::Helm,
-            (None, None) => ManagedBy::Other,
-        };
-
-        let mut entry = Self {
-            image_tag: image_parts(image).map(|(_, tag)| tag.to_owned()),
+        Self {
+            namespace: namespace.clone(),
+            release: profile.map_or(release, |profile| &profile.release).clone(),
+            instance: instance.map(str::to_owned),
+            state: State::Installed,
+            chart: workload.chart().map(str::to_owned),
+            image_tag: image.and_then(image_parts).map(|(_, tag)| tag.to_owned()),
             replicas: set.spec.replicas.unwrap_or(1),
             ready_pods: set.status.ready_replicas,
+            verdict: None,
             managed_by,
-            ..Self::new(set, release.unwrap_or(&metadata.name), State::Installed, profile)
-        };
-        entry.next = match profile {
-            Some(profile) => Some(profile.command("status")),
-            None if managed_by == ManagedBy::Helm => Some(entry.import_command(profiles)),
-            None => None,
-        };
-        Some(entry)
+            profile: profile.map(|profile| profile.name.clone()),
+            next: None,
+            workload: Some(workload),
+        }
     }
 
     /// Reads a Service or a volume claim as a release without a StatefulSet. Returns `None` for
@@ -156,43 +159,38 @@ impl Entry {
             verdict: None,
             managed_by: if profile.is_some() { ManagedBy::Profile } else { ManagedBy::NoProfile },
             profile: profile.map(|profile| profile.name.clone()),
-            next: profile.map(|profile| profile.command("status")),
+            next: None,
+            workload: None,
         }
     }
 
-    /// Gets the verdict of a release that has a profile and should have brokers.
-    pub(super) fn examine(
-        &mut self,
-        profiles: &[LocalProfile],
-        verdict_of: impl Fn(&LocalProfile) -> Verdict,
-    ) {
+    /// Gets the verdict of a release that should have brokers, and the next command.
+    pub(super) fn examine(&mut self, context: &Context, profiles: &[LocalProfile]) {
+        let profile = find_profile(profiles, &self.namespace, &self.release);
+
         // An interrupted command may have left the pods without their StatefulSet.
         let should_run = self.replicas > 0 || self.state == State::NoStatefulSet;
-        let has_brokers = self.managed_by == ManagedBy::Profile && should_run;
-        let profile = find_profile(profiles, &self.namespace, &self.release);
-        let Some(profile) = profile.filter(|_| has_brokers) else { return };
+        let release = match profile {
+            _ if !should_run => None,
+            Some(profile) => Some(context.load_file(&profile.path, LookupPolicy::IfNeeded)),
+            None => self.workload.as_ref().map(|workload| discovery::describe(context, workload)),
+        };
+        // `status`, which the list then suggests, shows the error.
+        let verdict = release.map(|release| {
+            release.and_then(|it| status::verdict(context, &it)).unwrap_or(Verdict::Unknown)
+        });
 
-        let verdict = verdict_of(profile);
-        self.verdict = Some(verdict.word());
-        self.next =
-            Some(profile.command(if verdict == Verdict::Unhealthy { "doctor" } else { "status" }));
+        let verb = if verdict == Some(Verdict::Unhealthy) { "doctor" } else { "status" };
+        self.verdict = verdict.map(Verdict::word);
+        self.next = match profile {
+            Some(profile) => Some(profile.command(verb)),
+            None => self.workload.as_ref().map(|workload| workload.command(context, verb)),
+        };
     }
 
     pub(super) fn is_same_release(&self, other: &Self) -> bool {
         let has_same_label = self.instance.is_some() && self.instance == other.instance;
         self.namespace == other.namespace && (self.release == other.release || has_same_label)
-    }
-
-    fn import_command(&self, profiles: &[LocalProfile]) -> Command {
-        let Self { namespace, release, .. } = self;
-        let is_taken = profiles.iter().any(|profile| profile.name == *release);
-        let name = if is_taken { format!("{namespace}-{release}") } else { release.clone() };
-
-        let mut words = vec!["init", &name, "--from-release", release, "-n", namespace];
-        if let Some(chart) = self.chart.as_deref().and_then(EmbeddedChart::from_title) {
-            words.extend(["--chart", chart.reference()]);
-        }
-        Command::mqctl(words)
     }
 
     pub(super) fn to_row(&self) -> [String; 7] {

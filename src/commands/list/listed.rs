@@ -8,30 +8,19 @@ use serde::Deserialize;
 use crate::kube::kubectl;
 use crate::kube::objects::{Owner, rabbitmq_cluster};
 use crate::kube::target::{INSTANCE, Target};
+use crate::release::discovery::Workloads;
 use crate::release::verdict::FailedRead;
 use crate::system::process::{CommandOutput, CommandSpec};
 
-/// The API and the name of each kind. Services and volume claims show releases without a
-/// StatefulSet.
-pub(super) const KINDS: [(&str, &str); 3] = [
-    ("/apis/apps/v1", "statefulsets"),
-    ("/api/v1", "services"),
-    ("/api/v1", "persistentvolumeclaims"),
-];
+/// These show releases without a StatefulSet.
+pub(super) const KINDS: [&str; 2] = ["services", "persistentvolumeclaims"];
 
-/// Returns the reads of `KINDS` in one namespace, or in all. With `is_raw`, kubectl passes the
-/// answer on without converting it, which takes most of its time for many objects.
-pub(super) fn calls(target: &Target, namespace: Option<&str>, is_raw: bool) -> [CommandSpec; 3] {
-    KINDS.map(|(api, kind)| match (namespace, is_raw) {
-        (None, true) => kubectl::get_raw(target, &format!("{api}/{kind}")),
-        (Some(namespace), true) => {
-            kubectl::get_raw(target, &format!("{api}/namespaces/{namespace}/{kind}"))
-        }
-        (None, false) => kubectl::list_everywhere(target, kind),
-        (Some(namespace), false) => {
-            kubectl::list_all(&Target { namespace: namespace.to_owned(), ..target.clone() }, kind)
-        }
-    })
+/// Returns the reads of the workloads and then of `KINDS`, in one namespace or in all.
+pub(super) fn calls(target: &Target, namespace: Option<&str>, is_raw: bool) -> Vec<CommandSpec> {
+    let mut calls = Workloads::calls(target, namespace, is_raw).to_vec();
+    calls
+        .extend(KINDS.map(|kind| kubectl::list_many(target, namespace, ("/api/v1", kind), is_raw)));
+    calls
 }
 
 pub(super) fn parse(kind: &str, reply: &CommandOutput) -> Result<Vec<Listed>, FailedRead> {
@@ -46,19 +35,17 @@ pub(super) fn parse(kind: &str, reply: &CommandOutput) -> Result<Vec<Listed>, Fa
     }
 }
 
-/// A StatefulSet, a Service or a volume claim.
+/// A Service or a volume claim.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Listed {
     pub(super) metadata: Metadata,
     pub(super) spec: Spec,
-    pub(super) status: Status,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Metadata {
-    pub(super) name: String,
     pub(super) namespace: String,
     labels: BTreeMap<String, String>,
     annotations: Annotations,
@@ -74,9 +61,7 @@ struct Annotations {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Spec {
-    pub(super) replicas: Option<u32>,
     ports: Vec<Port>,
-    template: Template,
 }
 
 #[derive(Deserialize)]
@@ -84,41 +69,7 @@ struct Port {
     port: u16,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Template {
-    spec: PodSpec,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct PodSpec {
-    containers: Vec<Container>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Container {
-    name: String,
-    image: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(super) struct Status {
-    pub(super) ready_replicas: u32,
-}
-
 impl Spec {
-    pub(super) fn broker_image(&self) -> Option<&str> {
-        let containers = &self.template.spec.containers;
-        let named = containers.iter().find(|container| container.name == "rabbitmq");
-        let similar = containers.iter().find(|container| {
-            container.name.contains("rabbitmq") || container.image.contains("rabbitmq")
-        });
-        Some(&named.or(similar)?.image)
-    }
-
     pub(super) fn has_port(&self, numbers: &[u16]) -> bool {
         self.ports.iter().any(|port| numbers.contains(&port.port))
     }

@@ -7,30 +7,29 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::status;
 use super::status::watch::{Frame, watch};
-use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
 use crate::profile;
 use crate::profile::draft;
-use crate::release::verdict::{self, FailedRead, Verdict};
+use crate::release::discovery::Workloads;
+use crate::release::verdict::{self, FailedRead};
 use crate::system::process::{CommandOutput, CommandSpec, Program};
 use crate::system::secret::SecretStore;
 use crate::text::{Style, mqctl, text};
 use crate::ui::page::{Page, Table};
 use entry::{Entry, LocalProfile, State};
-use listed::{KINDS, Listed};
+use listed::KINDS;
 
 mod entry;
 mod listed;
 
 /// List all RabbitMQ releases in the Kubernetes cluster
 ///
-/// Shows each StatefulSet that runs RabbitMQ, and whether mqctl can manage it. The version is the
-/// image tag. A release with a profile has the health that `mqctl status` reports. The list also
-/// shows releases of which only Services or volumes are left.
+/// Shows each StatefulSet and Deployment that runs RabbitMQ, with the health that `mqctl status`
+/// reports, and whether it has a profile. The version is the image tag. The list also shows
+/// releases of which only Services or volumes are left.
 ///
 /// mqctl reads all namespaces, unless you pass --namespace. Without the permission for that, it
 /// reads the namespaces of your profiles. Exit code 69 means that not everything could be read.
@@ -98,14 +97,8 @@ fn fetch<'a>(
     profiles: &[LocalProfile],
 ) -> Result<ReleaseList<'a>> {
     let mut list = fetch_objects(context, target, profiles)?;
-
-    // `status`, which the list then suggests, shows the error.
-    let verdict_of = |profile: &LocalProfile| {
-        let release = context.load_file(&profile.path, LookupPolicy::IfNeeded);
-        release.and_then(|release| status::verdict(context, &release)).unwrap_or(Verdict::Unknown)
-    };
     for entry in &mut list.entries {
-        entry.examine(profiles, verdict_of);
+        entry.examine(context, profiles);
     }
     Ok(list)
 }
@@ -143,7 +136,7 @@ fn fetch_objects<'a>(
 
     let calls: Vec<_> =
         namespaces.iter().flat_map(|name| listed::calls(target, Some(name), is_raw)).collect();
-    for replies in run_all(context, &calls)?.chunks(KINDS.len()) {
+    for replies in run_all(context, &calls)?.chunks(calls.len() / namespaces.len()) {
         list.add(replies, profiles);
     }
     list.namespaces = Some(namespaces.into_iter().collect());
@@ -165,32 +158,33 @@ struct ReleaseList<'a> {
 }
 
 impl ReleaseList<'_> {
-    /// Adds the releases in the replies to `KINDS`. Without the `StatefulSets`, each release would
-    /// seem to have none.
     fn add(&mut self, replies: &[CommandOutput], profiles: &[LocalProfile]) {
-        let Some(sets) = self.read(0, replies) else { return };
-        self.entries.extend(sets.iter().filter_map(|set| Entry::from_stateful_set(set, profiles)));
+        if let Err(failed) = self.try_add(replies, profiles) {
+            self.failed.push(failed);
+        }
+    }
 
-        for (index, state) in [(1, State::NoStatefulSet), (2, State::VolumesOnly)] {
-            let Some(objects) = self.read(index, replies) else { return };
-            for object in &objects {
+    /// Stops at the first read that has failed, because each release would seem to lack that kind.
+    fn try_add(
+        &mut self,
+        replies: &[CommandOutput],
+        profiles: &[LocalProfile],
+    ) -> Result<(), FailedRead> {
+        let (of_workloads, of_remainders) = replies.split_at(replies.len() - KINDS.len());
+        for workload in Workloads::parse(of_workloads)? {
+            self.entries.push(Entry::from_workload(workload, profiles));
+        }
+
+        let states = [State::NoStatefulSet, State::VolumesOnly];
+        for ((kind, state), reply) in KINDS.into_iter().zip(states).zip(of_remainders) {
+            for object in &listed::parse(kind, reply)? {
                 let Some(entry) = Entry::from_remainder(object, state, profiles) else { continue };
                 if !self.entries.iter().any(|listed| listed.is_same_release(&entry)) {
                     self.entries.push(entry);
                 }
             }
         }
-    }
-
-    fn read(&mut self, index: usize, replies: &[CommandOutput]) -> Option<Vec<Listed>> {
-        let (_, kind) = KINDS[index];
-        match listed::parse(kind, &replies[index]) {
-            Ok(objects) => Some(objects),
-            Err(failed) => {
-                self.failed.push(failed);
-                None
-            }
-        }
+        Ok(())
     }
 
     fn exit_code(&self) -> ExitCode {

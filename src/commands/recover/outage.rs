@@ -32,7 +32,7 @@ use crate::release::credentials::UnfinishedRotation;
 use crate::release::health::ExpectedHealth;
 use crate::release::health::fetch::{HealthQuery, HealthReport};
 use crate::release::observe::{
-    StateQuery, fetch_for_recovery, fetch_volume_nodes, require_permissions_in,
+    StateQuery, fetch_for_recovery, fetch_git_sync, fetch_volume_nodes, require_permissions_in,
 };
 use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::release::state::recovery_note::RecoveryInProgress;
@@ -88,6 +88,7 @@ impl Outage {
         };
         require_permissions_in(permissions, &state, target)?;
         chart_match::require_match(&release, state.stateful_set_spec(), None)?;
+        fetch_git_sync(&context.tools, target, &mut state)?;
         fetch_volume_nodes(&context.tools, &release, &mut state)?;
 
         if helper_pods && !context.globals.dry_run {

@@ -18,6 +18,7 @@ use crate::profile::Release;
 use crate::profile::definitions::{Definitions, DefinitionsFile};
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::rabbitmq::{self, queue_report};
+use crate::release::discovery;
 use crate::release::drift::{self, DriftInput};
 use crate::release::health::{ExpectedHealth, Health, silent_nodes};
 use crate::release::helm_records::{self, HelmRecords};
@@ -161,7 +162,11 @@ fn from_replies<'a>(
     let problems = health.problems();
     let drift = DriftInput { release, state: &state, answers: answered, definitions }.differences();
 
+    let correction =
+        if state.has_existing_data() { None } else { discovery::correction(context, target) };
+
     Ok(StatusReport {
+        correction,
         release,
         state,
         records,

@@ -13,6 +13,7 @@ use crate::release::external_service;
 use crate::release::state::PodState;
 use crate::release::verdict::{self, Verdict};
 use crate::system::units::count;
+use crate::text::printable::one_line;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output::{format_age, format_bytes};
 use crate::ui::page::{Page, Table};
@@ -92,6 +93,7 @@ impl StatusReport<'_> {
 
         let revision = match &self.state.release {
             Some(release) => format!("revision {}, {}", release.revision, release.status),
+            None if profile.discovered.is_some() => "without Helm".to_owned(),
             None => "no release".to_owned(),
         };
         format!("{} · RabbitMQ {version}{store} · {revision}", profile.chart_title())
@@ -124,6 +126,7 @@ impl StatusReport<'_> {
         } else if is_deployed && !self.state.pods.is_empty() {
             page.line(text!["the pods run without their StatefulSet: ", install]);
         } else {
+            page.lines(self.correction.iter().map(|correction| text!["correct it: ", correction]));
             page.line(text!["install it: ", install]);
         }
         page
@@ -253,6 +256,16 @@ impl StatusReport<'_> {
 
         let external_backends = self.running().find_map(BrokerStatus::external_login);
         match (self.credentials_agree(), external_backends) {
+            (agree, None) if profile.discovered.is_some() => {
+                let user = one_line(&profile.credentials.username);
+                Text::from(match agree {
+                    Some(true) => {
+                        format!("`{user}` logs in with the password that the pods are given")
+                    }
+                    Some(false) => "the brokers have others than the pods are given".to_owned(),
+                    None => "no login was tested".to_owned(),
+                })
+            }
             (Some(false), _) => {
                 text!["they differ: ", mqctl!["credentials", "verify", profile.name]]
             }

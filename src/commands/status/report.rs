@@ -13,7 +13,7 @@ use crate::release::helm_records::HelmRecords;
 use crate::release::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
 use crate::release::verdict::{FailedRead, Verdict};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
-use crate::text::{Command, mqctl};
+use crate::text::{Command, Text, mqctl};
 
 pub(super) struct StatusReport<'a> {
     pub(super) release: &'a Release,
@@ -30,6 +30,8 @@ pub(super) struct StatusReport<'a> {
     pub(super) scaled_to_zero: Option<ScaledToZero>,
     /// Reads without a usable answer.
     pub(super) failed: Vec<FailedRead>,
+    /// The change of the profile that leads to a release which exists, if this one does not.
+    pub(super) correction: Option<Text>,
     pub(super) last_backup: LastBackup,
 }
 

@@ -11,7 +11,7 @@ use crate::kube::objects::pod::Pod;
 use crate::kube::target::{INSTANCE, Target};
 use crate::kube::{kubectl, objects};
 use crate::profile::discovered::Discovered;
-use crate::profile::{Release, draft};
+use crate::profile::{Profile, Release, draft};
 use crate::release::state::pod::image_parts;
 use crate::system::secret::SecretStore;
 
@@ -69,7 +69,7 @@ pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release
         pod: pod.clone(),
         names,
     };
-    context.release(discovered.into_profile()?)
+    context.release(Profile { name: workload.argument(context), ..discovered.into_profile()? })
 }
 
 /// While no broker is ready, each volume counts as a broker. People scale a StatefulSet down during

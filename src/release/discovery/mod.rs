@@ -11,6 +11,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::errors::nearest;
 use crate::profile::{self, ProfileNotFound, Release, draft};
+use crate::system::units::DnsLabel;
 use crate::text::{Command, Text, mqctl, text};
 use crate::ui::{output, prompt};
 
@@ -22,23 +23,29 @@ pub(crate) mod login;
 mod workloads;
 
 /// Returns the release of the profile with this name, or else the release in the cluster.
+/// `NAMESPACE/RELEASE` never means a profile.
 ///
 /// # Errors
 /// Neither exists, several releases are possible, or the cluster cannot be read.
 pub(crate) fn load(context: &Context, name: Option<&str>) -> Result<Release> {
     let search_path = context.search_path();
     let missing = name.and_then(|name| profile::find(name, None, &search_path).err());
+    let qualified = name.and_then(|name| name.split_once('/')).filter(|(namespace, release)| {
+        namespace.parse::<DnsLabel>().is_ok() && release.parse::<DnsLabel>().is_ok()
+    });
+
     let means_profile = match &missing {
         // The name is a path.
-        Some(missing) => missing.searched.is_empty(),
+        Some(missing) => missing.searched.is_empty() && qualified.is_none(),
         None => name.is_some() || !profile::list(&search_path).is_empty(),
     };
     if means_profile || context.globals.profile.is_some() {
         return context.load(name);
     }
 
-    let workloads = list(context)?;
-    let candidates = workloads.named(name);
+    let (namespace, release) = qualified.unzip();
+    let workloads = list_in(context, namespace.or(context.globals.namespace.as_deref()))?;
+    let candidates = workloads.named(release.or(name));
     if candidates.is_empty() {
         return Err(not_found(context, &workloads, missing.as_ref()).into());
     }
@@ -50,10 +57,14 @@ pub(crate) fn load(context: &Context, name: Option<&str>) -> Result<Release> {
 
 /// Lists the namespace of `--namespace`, or else all that the user may read.
 pub(crate) fn list(context: &Context) -> Result<Workloads> {
+    list_in(context, context.globals.namespace.as_deref())
+}
+
+fn list_in(context: &Context, namespace: Option<&str>) -> Result<Workloads> {
     context.require_kubectl()?;
     context.set_target_flags(None);
     let target = context.target(&draft::default_profile()?)?;
-    Workloads::fetch(context, &target, context.globals.namespace.as_deref())
+    Workloads::fetch(context, &target, namespace)
 }
 
 fn choose<'a>(
@@ -76,7 +87,8 @@ fn choose<'a>(
         _ => format!("several releases are possible:\n  {}", titles.join("\n  ")),
     };
 
-    let mut failure = Failure::new(ErrorKind::Usage, problem).hint(candidates[0].command(command));
+    let mut failure =
+        Failure::new(ErrorKind::Usage, problem).hint(candidates[0].command(context, command));
     if command == "doctor" {
         failure = failure.hint(mqctl!["doctor", "-A"].comment("checks all of them"));
     }
@@ -115,7 +127,7 @@ fn not_found(
     } else if let Some(workload) = existing.named(similar).first() {
         // A guess must not lead to a change of another release.
         let command = if context.operation.is_some() { "status" } else { &context.globals.command };
-        Some(workload.command(command).into())
+        Some(workload.command(context, command).into())
     } else if searched.is_restricted {
         Some("pass --namespace: you may not list statefulsets in all namespaces".into())
     } else if let Some(missing) = missing {
@@ -176,7 +188,17 @@ pub(crate) fn advise(context: &Context, mut error: anyhow::Error) -> anyhow::Err
 
 impl Workload {
     /// `command` may have several words, such as `definitions export`.
-    pub(crate) fn command(&self, command: &str) -> Command {
-        Command::mqctl(command.split(' ')).args([&self.release, "-n", &self.namespace])
+    pub(crate) fn command(&self, context: &Context, command: &str) -> Command {
+        let name = self.argument(context);
+        let command = Command::mqctl(command.split(' ')).args([&name]);
+        if name == self.release { command.args(["-n", &self.namespace]) } else { command }
+    }
+
+    /// The NAME for commands. If a profile has the name of the release, it is `NAMESPACE/RELEASE`.
+    fn argument(&self, context: &Context) -> String {
+        match profile::find(&self.release, None, &context.search_path()) {
+            Ok(_) => self.title(),
+            Err(_) => self.release.clone(),
+        }
     }
 }

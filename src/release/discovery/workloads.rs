@@ -4,15 +4,16 @@ use anyhow::Result;
 use serde_json::Value;
 
 use crate::context::Context;
-use crate::error::ErrorKind;
+use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, ConfigMap, rabbitmq_cluster};
 use crate::kube::stop_note::StopNote;
 use crate::kube::target::Target;
 use crate::release::ownership;
-use crate::release::readable::require_whole;
 use crate::release::state::recovery_note::{self, RecoveryInProgress};
+use crate::release::verdict::FailedRead;
+use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
 
 /// A StatefulSet or a Deployment that runs RabbitMQ.
@@ -30,7 +31,7 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    fn read(object: &Value, namespace: &Value) -> Option<Self> {
+    fn read(object: &Value, namespace: &Value, is_deployment: bool) -> Option<Self> {
         let set: StatefulSet = objects::read(object).ok()?;
         set.broker_container()?;
         let metadata = &set.metadata;
@@ -48,7 +49,7 @@ impl Workload {
             namespace: namespace.as_str()?.to_owned(),
             has_helm_release: of_helm == Some(release),
             has_operator,
-            is_deployment: objects::kind(object) == "Deployment",
+            is_deployment,
             saved_replicas: StopNote::read(object).map(|note| note.replicas),
             set,
         })
@@ -60,7 +61,7 @@ impl Workload {
         let of_recovery = RecoveryInProgress::read(&notes).map(|note| note.stateful_set);
         let saved = of_recovery.or_else(|| recovery_note::saved_statefulset(&notes))?;
 
-        let workload = Self::read(&saved, &config_map["metadata"]["namespace"])?;
+        let workload = Self::read(&saved, &config_map["metadata"]["namespace"], false)?;
         Some(Self { saved_replicas: workload.set.spec.replicas, ..workload })
     }
 
@@ -90,18 +91,13 @@ pub(crate) struct Workloads {
 }
 
 impl Workloads {
-    /// Only the StatefulSets must be readable.
     pub(crate) fn fetch(
         context: &Context,
         target: &Target,
         namespace: Option<&str>,
     ) -> Result<Self> {
-        let calls = [
-            &["statefulsets"][..],
-            &["deployments"],
-            &["configmaps", "--selector", "app.kubernetes.io/managed-by=mqctl"],
-        ]
-        .map(|objects| kubectl::list_in(target, namespace, objects));
+        let is_raw = context.kubeconfig().allows_raw_paths(target.context_name());
+        let calls = Self::calls(target, namespace, is_raw);
         let replies = context.tools.run_all(&calls, &SecretStore::default());
         let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
         context.stop_if_interrupted()?;
@@ -114,20 +110,52 @@ impl Workloads {
             let own = context.kubeconfig().namespace(target.context_name());
             return Ok(Self { is_restricted: true, ..Self::fetch(context, target, Some(own))? });
         }
-        require_whole(&replies[0])?;
+        let all = Self::parse(&replies).map_err(|FailedRead { read, reason, .. }| {
+            Failure::new(ErrorKind::Unreachable, format!("`{read}`: {reason}"))
+        })?;
+        let namespace = namespace.map(str::to_owned);
+        Ok(Self { all, target: target.clone(), namespace, is_restricted: false })
+    }
+
+    pub(crate) fn calls(
+        target: &Target,
+        namespace: Option<&str>,
+        is_raw: bool,
+    ) -> [CommandSpec; 3] {
+        let notes = ["configmaps", "--selector", "app.kubernetes.io/managed-by=mqctl"];
+        [
+            kubectl::list_many(target, namespace, ("/apis/apps/v1", "statefulsets"), is_raw),
+            kubectl::list_many(target, namespace, ("/apis/apps/v1", "deployments"), is_raw),
+            kubectl::list_in(target, namespace, &notes),
+        ]
+    }
+
+    /// Parses the replies to [`Self::calls`]. Only the StatefulSets need a permission.
+    pub(crate) fn parse(replies: &[CommandOutput]) -> Result<Vec<Workload>, FailedRead> {
+        for (kind, reply) in ["statefulsets", "deployments", "configmaps"].iter().zip(replies) {
+            let is_refused = kubectl::kind_of(&reply.stderr) == ErrorKind::PermissionDenied;
+            if !kubectl::is_whole_list(reply) && (*kind == "statefulsets" || !is_refused) {
+                return Err(FailedRead::from_reply(&format!("kubectl get {kind}"), reply));
+            }
+        }
 
         // The saved copy comes first, and so replaces a StatefulSet that is half changed.
         let mut all: Vec<Workload> =
             kubectl::items(&replies[2]).iter().filter_map(Workload::read_saved).collect();
-        for object in replies[..2].iter().flat_map(kubectl::items) {
-            all.extend(Workload::read(&object, &object["metadata"]["namespace"]));
+        for (reply, is_deployment) in replies.iter().zip([false, true]) {
+            for object in kubectl::items(reply) {
+                all.extend(Workload::read(
+                    &object,
+                    &object["metadata"]["namespace"],
+                    is_deployment,
+                ));
+            }
         }
+
         all.sort_by_key(Workload::identity);
         all.dedup_by_key(|workload| workload.identity());
         separate_namesakes(&mut all);
-
-        let namespace = namespace.map(str::to_owned);
-        Ok(Self { all, target: target.clone(), namespace, is_restricted: false })
+        Ok(all)
     }
 
     /// The workloads that have this name, or whose release has it. All without a name.

@@ -16,6 +16,7 @@ use crate::system::process::{CommandRunner, CommandSpec};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
 
+pub(crate) use git_sync::fetch_git_sync;
 pub(crate) use preconditions::{
     require_can_change, require_can_rotate, require_permissions, require_permissions_for,
     require_permissions_in,
@@ -23,6 +24,7 @@ pub(crate) use preconditions::{
 pub(crate) use query::{StateQuery, require_readable};
 pub(crate) use volume_nodes::fetch_volume_nodes;
 
+mod git_sync;
 mod preconditions;
 mod query;
 mod volume_nodes;

@@ -5,6 +5,7 @@ use super::users::UserState;
 use crate::chart::ResourceNames;
 use crate::helm::HelmRelease;
 use crate::kube::annotations::Migration;
+use crate::kube::gitops::GitSync;
 use crate::kube::lease::Lease;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::rabbitmq_cluster::RabbitmqCluster;
@@ -139,6 +140,8 @@ pub struct ClusterState {
     /// The state of the profile's `users`. From `users::fetch`, for `install`, `upgrade`, `plan`
     /// and `rebuild`.
     pub users: Option<UserState>,
+    /// From `fetch_git_sync`, for the commands that stop or start brokers.
+    pub git_sync: Option<GitSync>,
     /// A release record that Helm cannot use. Only `doctor` looks for it.
     pub unusable_record: Option<UnusableRecord>,
     /// The events of the namespace and of the nodes. Only `doctor` fetches them, and only if a pod

@@ -9,7 +9,7 @@ use crate::harness::outage::BOOT;
 use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World, merge};
 
-pub(super) const PASSWORD: &str = "e2e0PlainHelmPassword0of32Letter";
+pub(crate) const PASSWORD: &str = "e2e0PlainHelmPassword0of32Letter";
 pub(super) const COOKIE: &str = "E2E0PLAIN0HELM0COOKIE0OF32LETTER";
 
 /// Returns the value `image` of the public charts, which have the registry apart.
@@ -24,7 +24,7 @@ pub(crate) fn image_values(repository: &str, tag: &str) -> Value {
 
 /// Returns the values of a person who knows the cluster settings of the chart, for the image and
 /// size in the profile.
-pub(super) fn values(world: &World, family: Family) -> Value {
+pub(crate) fn values(world: &World, family: Family) -> Value {
     let (repository, tag) = family.image(family.tag());
     let (size, brokers) = ("1Gi", &world.profile["replicas"]);
     let image = image_values(&repository, &tag);
@@ -75,7 +75,7 @@ fn secrets(family: Family) -> String {
 }
 
 /// Installs the brokers, and publishes messages to both kinds of queues.
-pub(super) fn install(world: &World, family: Family, values: &Value) {
+pub(crate) fn install(world: &World, family: Family, values: &Value) {
     let (chart, secrets) =
         (world.profile["chart"]["ref"].as_str().expect("a chart"), secrets(family));
     std::fs::write(world.work().join("values.json"), values.to_string()).expect("the values");

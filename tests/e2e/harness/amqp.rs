@@ -14,7 +14,9 @@ use lapin::types::{AMQPValue, FieldTable, LongString};
 use lapin::{BasicProperties, Channel, Connection, ConnectionProperties, ExchangeKind};
 
 use crate::harness::namespace::Namespace;
+use crate::harness::outage::BOOT;
 use crate::harness::running::{Running, becomes};
+use crate::harness::world::World;
 
 /// The time limit of a whole session, so that a broker that does not answer fails the test.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -67,10 +69,24 @@ impl Broker {
             port_in(&forward.stdout()).is_some() || forward.status().is_some()
         });
         let port = port_in(&forward.stdout()).ok_or_else(|| forward.stderr())?;
-        Ok(Self::from_url(format!("amqp://user:{password}@127.0.0.1:{port}"), forward))
+        Ok(Self { url: format!("amqp://user:{password}@127.0.0.1:{port}"), _forward: forward })
     }
 
-    pub(crate) fn from_url(url: String, forward: Running) -> Self {
+    /// Uses the URL that `mqctl connect` prints with these arguments.
+    pub(crate) fn connected(world: &World, args: &[&str]) -> Self {
+        let forward =
+            world.start(&[&["connect", "--reveal", "--force", "-o", "json"], args].concat());
+        let printed = || serde_json::from_str::<serde_json::Value>(&forward.stdout());
+        assert!(
+            becomes(BOOT, || printed().is_ok()),
+            "connect printed no URL: {}",
+            forward.stderr()
+        );
+
+        let url = printed().expect("JSON")["endpoints"]["amqp"]["url"]
+            .as_str()
+            .expect("a URL")
+            .to_owned();
         Self { url, _forward: forward }
     }
 

@@ -84,7 +84,9 @@ impl Removed {
         let mut set = world.namespace.object("statefulset", name);
         set.as_object_mut().expect("an object").remove("status");
         let metadata = set["metadata"].as_object_mut().expect("metadata");
-        metadata.retain(|key, _| ["name", "labels", "annotations"].contains(&key.as_str()));
+        metadata.retain(|key, _| {
+            ["name", "labels", "annotations", "ownerReferences"].contains(&key.as_str())
+        });
 
         world.namespace.kubectl(&["delete", "statefulset", name, "--cascade=orphan"]);
         Self(set)

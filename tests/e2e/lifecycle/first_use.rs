@@ -3,13 +3,11 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-
 use crate::harness::amqp::{self, Broker, Kind};
 use crate::harness::environment::{Helm, KHEPRI, image};
 use crate::harness::outage::BOOT;
 use crate::harness::runner::Test;
-use crate::harness::running::{Running, becomes};
+use crate::harness::running::Running;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 use crate::program;
@@ -40,7 +38,10 @@ fn everyday_tasks(world: &World) {
         world.delete();
         world.install();
     });
-    assert_eq!(connect(world).drain(Kind::Quorum), amqp::messages(Kind::Quorum, 5));
+    assert_eq!(
+        Broker::connected(world, &[NAME]).drain(Kind::Quorum),
+        amqp::messages(Kind::Quorum, 5)
+    );
 }
 
 fn task(world: &World, name: &str, most_commands: usize, body: fn(&World)) {
@@ -81,17 +82,8 @@ fn install(world: &World) {
     assert!(installed.stdout.contains("mqctl connect mq"), "{}", installed.summary());
 }
 
-fn connect(world: &World) -> Broker {
-    let forward = world.start(&["connect", NAME, "--reveal", "--force", "-o", "json"]);
-    let printed = || serde_json::from_str::<Value>(&forward.stdout());
-    assert!(becomes(BOOT, || printed().is_ok()), "connect printed no URL: {}", forward.stderr());
-    let url =
-        printed().expect("JSON")["endpoints"]["amqp"]["url"].as_str().expect("a URL").to_owned();
-    Broker::from_url(url, forward)
-}
-
 fn connect_across_a_restart(world: &World) {
-    let broker = connect(world);
+    let broker = Broker::connected(world, &[NAME]);
     broker.publish(Kind::Classic, 5);
     world.namespace.kubectl(&["delete", "pod", "mq-0"]);
     world.namespace.until("the broker is ready", BOOT, |namespace| {

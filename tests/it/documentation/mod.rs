@@ -8,5 +8,5 @@ mod pages;
 mod pipelines;
 mod profile_reference;
 mod profiles;
-mod states;
+pub mod states;
 mod tour;

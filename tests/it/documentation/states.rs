@@ -28,6 +28,8 @@ pub fn given(state: &str) -> World {
         "a damaged file" => recover::damaged_files::damaged("quorum-wal"),
         "an interrupted rotation" => interrupted_rotation(),
         "lost credentials" => credentials::adopt::forgotten(PASSWORD),
+        "a release without a profile" => crate::discovery::running(),
+        "a full shutdown without a profile" => crate::discovery::after_a_shutdown(),
         "a release of Helm alone" => installed_by_helm(),
         "a release of another chart" => migrate::leaving(),
         "a cluster without the operator" => operator::without_operator(),

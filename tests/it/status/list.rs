@@ -27,7 +27,7 @@ fn with_release() -> World {
 }
 
 #[test]
-fn lists_all_releases_with_three_reads() {
+fn lists_all_releases() {
     let world = with_release();
     world.object(
         "statefulset.b",
@@ -164,10 +164,7 @@ fn ignores_the_profile_of_another_context() {
     world.profile("prodmq", &format!("{PROFILE}context: other\n"));
     let page = world.run(&["list", "-o", "json"]).assert_exit(0).json();
     assert_eq!(page["releases"][0]["managedBy"], "helm");
-    assert_eq!(
-        page["releases"][0]["next"],
-        "mqctl init rabbitmq-prodmq --from-release prodmq -n rabbitmq --chart builtin"
-    );
+    assert_eq!(page["releases"][0]["next"], "mqctl doctor rabbitmq/prodmq");
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! The rule for brokers that refuse the profile's password.
 
 use super::cluster::is_empty_broker;
-use crate::commands::doctor::finding::Finding;
+use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::release::catalogue::Name;
+use crate::text::printable::one_line;
 
 /// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
 /// Cause: a broker reads the password only at its first boot, and stores it on its volume. The
@@ -14,6 +15,10 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
     let pods = names(&snapshot.brokers_where(|broker| refuses_password(snapshot, broker)));
     if pods.is_empty() {
         return None;
+    }
+
+    if snapshot.profile.unmanaged().is_some() {
+        return first_password(snapshot);
     }
 
     let log_line = snapshot.running().find_map(|broker| {
@@ -27,6 +32,26 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
         .fix(&snapshot.password_fix)
         .risk("none; never delete the volumes to change the password");
     Some(finding)
+}
+
+/// Clients of another installation may have users of their own, and the first one may be deleted.
+fn first_password(snapshot: &Snapshot) -> Option<Finding> {
+    let user = &snapshot.profile.credentials.username;
+    let broker = snapshot.running().find(|broker| {
+        let users = broker.probe.answer.as_ref().and_then(|answer| answer.users.as_ref());
+        users.is_some_and(|users| users.iter().any(|known| known.name == *user))
+    })?;
+
+    let title = format!("`{}` has another password than the pods are given", one_line(user));
+    let change = snapshot
+        .target
+        .exec_interactive(broker.name(), &["rabbitmqctl", "change_password", "--", user]);
+    let finding = Finding::warning(ErrorCode::CredPvc, title)
+        .evidence("a broker reads that password only at its first boot")
+        .fix(with_remark(change, "asks for the password; or else correct the Secret"))
+        .risk("clients that use the present password are locked out");
+    // RabbitMQ's default password is one that people should change.
+    (user != "guest").then_some(finding)
 }
 
 fn refuses_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {

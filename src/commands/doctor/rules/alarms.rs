@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::chart::settings::{self, Place, Setting};
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
+use crate::commands::doctor::without_profile;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::{BrokerStatus, alarm};
 use crate::release::state::PodState;
@@ -76,8 +77,9 @@ fn cure_memory(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
 
     if status.watermark.is_none_or(|watermark| watermark >= available / 3) {
         let doubled = format!("{}Mi", 2 * broker.memory_limit().unwrap_or(available) / MI);
+        let in_cluster = without_profile::set_memory(snapshot, broker, &doubled);
         let limit = Setting::new(Place::Resources, &["limits", "memory"], doubled);
-        return Some(roll_out(snapshot, limit));
+        return in_cluster.or_else(|| Some(roll_out(snapshot, limit)));
     }
 
     // A fraction refers to the memory that the broker assumes, which may be that of the whole node.

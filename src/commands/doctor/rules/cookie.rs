@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::Finding;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, IN_SECRET, Snapshot};
+use crate::commands::doctor::without_profile;
 use crate::commands::recover::evidence::last_run;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
@@ -125,12 +126,14 @@ pub(super) fn unusable_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Opt
     let pod = broker.name();
     let when = if broker.runs() { " at its next start" } else { "" };
     let title = format!("{pod} cannot use its cookie file{when}");
-    let finding = Finding::error(ErrorCode::Cookie, title)
-        .warning_if(broker.runs())
-        .evidence(evidence)
-        .fix(snapshot.kubectl(&["delete", "pod", pod]))
-        .risk("none; the start writes the file again");
-    Some(finding)
+    let finding =
+        Finding::error(ErrorCode::Cookie, title).warning_if(broker.runs()).evidence(evidence);
+    Some(match without_profile::protect_cookie(snapshot, broker) {
+        Some(fix) => finding.fix(fix).risk("none; the brokers restart one by one"),
+        None => finding
+            .fix(snapshot.kubectl(&["delete", "pod", pod]))
+            .risk("none; the start writes the file again"),
+    })
 }
 
 /// Symptom: none yet.

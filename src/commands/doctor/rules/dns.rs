@@ -23,7 +23,9 @@ const DNS_DELAY: i64 = 60;
 /// Source: Kubernetes documentation, `StatefulSet`, "Stable Network ID"; Service, "Headless
 /// Services".
 pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
-    if snapshot.set.is_null() {
+    // A single broker with a short node name needs none.
+    let is_alone = snapshot.profile.unmanaged().is_some() && snapshot.brokers.len() == 1;
+    if snapshot.set.is_null() || is_alone {
         return None;
     }
 

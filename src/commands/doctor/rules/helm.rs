@@ -108,6 +108,10 @@ pub(super) fn other_chart(snapshot: &Snapshot) -> Option<Finding> {
 /// none, and the release does not exist.
 /// Source: helm, pkg/action/validate.go.
 pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
+    if snapshot.profile.discovered.is_some() {
+        return None;
+    }
+
     // If Helm's answer could not be read, the release may exist.
     let may_exist = snapshot.cluster.release.is_some() || !snapshot.unread(Layer::Helm).is_empty();
     let mut foreign: Vec<&Value> = vec![&snapshot.set, &snapshot.headless];

@@ -44,7 +44,9 @@ fn to_finding(snapshot: &Snapshot, mut warning: LintWarning) -> Finding {
         if stores.any(|store| store == Some(MetadataStore::Khepri)) {
             warning.code = ErrorCode::KhepriLeader;
         }
-        warning.fix = recreate_fix(&profile.name, &warning.fix, profile.is_parallel());
+        if profile.unmanaged().is_none() {
+            warning.fix = recreate_fix(&profile.name, &warning.fix, profile.is_parallel());
+        }
     } else if let Some(line) = warning.values_line() {
         warning.fix = snapshot.upgrade_with(Text::setting(profile.adapt_line(line)));
     }

@@ -2,6 +2,7 @@
 
 use super::finding::{Finding, Layer};
 use super::snapshot::{BrokerSnapshot, Snapshot};
+use super::without_profile;
 use crate::error::code::ErrorCode;
 use Rule::{Broker, Forecast, Release, Several};
 
@@ -128,6 +129,9 @@ pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     }
 
     logged::add(snapshot, &mut findings);
+    for (_, finding) in &mut findings {
+        without_profile::adapt(finding, snapshot);
+    }
     findings
 }
 

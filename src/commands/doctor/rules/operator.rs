@@ -30,7 +30,10 @@ pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
         }
         Finding::error(ErrorCode::Operator, "the operator is paused")
             .evidence(format!("label {PAUSE_LABEL}=true"))
-            .fix(mqctl!["upgrade", name])
+            .fix(mqctl![
+                if snapshot.profile.discovered.is_some() { "start" } else { "upgrade" },
+                name
+            ])
     } else if let Some(message) = cluster.failure() {
         Finding::error(ErrorCode::Operator, "the operator cannot apply the RabbitmqCluster")
             .evidence(message)
@@ -50,7 +53,7 @@ pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
 /// Source: rabbitmq/cluster-operator 2.20.0, `internal/resource/statefulset.go`.
 pub(super) fn owned_claims(snapshot: &Snapshot) -> Option<Finding> {
     let claims = snapshot.cluster.owned_claims();
-    if claims.is_empty() {
+    if claims.is_empty() || snapshot.profile.unmanaged().is_some() {
         return None;
     }
 

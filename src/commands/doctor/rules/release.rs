@@ -98,7 +98,7 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
 
     let finding = Finding::error(ErrorCode::NotInstalled, title)
         .evidence(evidence)
-        .fix(mqctl!["install", snapshot.profile.name])
+        .fix(snapshot.correction.clone().unwrap_or(mqctl!["install", snapshot.profile.name].into()))
         .risk(risk_of_a_start(snapshot));
     Some(finding)
 }
@@ -174,10 +174,12 @@ pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
         snapshot.kubectl(&["scale", "statefulset", set, "--replicas", &desired.to_string()])
     };
 
+    let source =
+        if snapshot.profile.discovered.is_some() { "with a volume" } else { "in the profile" };
     let title = format!("the StatefulSet was scaled to {replicas} of {desired} brokers");
     let finding = Finding::error(ErrorCode::FewerNodes, title)
         .subjects(names(&missing))
-        .evidence(format!("replicas: {replicas} in the StatefulSet, {desired} in the profile"))
+        .evidence(format!("replicas: {replicas} in the StatefulSet, {desired} {source}"))
         .fix(fix);
     Some(finding)
 }
@@ -233,7 +235,10 @@ pub(super) fn old_template(snapshot: &Snapshot) -> Option<Finding> {
 /// profile still requests `OrderedReady`. This field is immutable.
 /// Source: Kubernetes documentation, StatefulSet, "Pod Management Policies".
 pub(super) fn pod_management_policy(snapshot: &Snapshot) -> Option<Finding> {
-    if snapshot.profile.is_parallel() || !snapshot.is_parallel() {
+    if snapshot.profile.discovered.is_some()
+        || snapshot.profile.is_parallel()
+        || !snapshot.is_parallel()
+    {
         return None;
     }
 

@@ -148,7 +148,15 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
 /// Source: Kubernetes documentation, Volumes, "emptyDir".
 pub(super) fn ephemeral(snapshot: &Snapshot) -> Option<Finding> {
     let spec = snapshot.cluster.stateful_set_spec()?;
-    if spec.template.spec.containers.is_empty() || !spec.volume_claim_templates.is_empty() {
+    let mut mounts = snapshot.template_container().into_iter().flat_map(|it| &it.volume_mounts);
+    let has_own_volume = mounts.any(|mount| {
+        mount.contains(&snapshot.names.data_dir)
+            && spec.template.spec.volume(mount).is_some_and(|volume| !volume.is_temporary())
+    });
+    if spec.template.spec.containers.is_empty()
+        || !spec.volume_claim_templates.is_empty()
+        || has_own_volume
+    {
         return None;
     }
 

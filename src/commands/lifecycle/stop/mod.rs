@@ -9,7 +9,9 @@ use crate::engine::lease;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
 use crate::release::discovery;
-use crate::release::observe::{StateQuery, fetch_all_objects, require_permissions_for};
+use crate::release::observe::{
+    StateQuery, fetch_all_objects, fetch_git_sync, require_permissions_for,
+};
 use crate::release::permissions::STOP_PERMISSIONS;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
@@ -56,7 +58,8 @@ pub(crate) fn read_all_objects(context: &Context, release: &Release) -> Result<C
     discovery::require_stateful_set(release)?;
 
     let query = StateQuery::new(release, &STOP_PERMISSIONS);
-    let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
+    let mut state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
     pending_release::require_no_running_helm(release, &state, context.now())?;
+    fetch_git_sync(&context.tools, &release.target, &mut state)?;
     Ok(state)
 }

@@ -13,6 +13,7 @@ use crate::commands::lifecycle::delete;
 use crate::engine::{Condition, Plan, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
+use crate::kube::gitops::SyncState;
 use crate::kube::kubectl;
 use crate::kube::stop_note::StopNote;
 use crate::kube::target::Target;
@@ -111,7 +112,9 @@ pub(crate) fn start(input: &StopInput<'_>) -> Result<Plan, Failure> {
         let secret = CredentialsSecret::new(release, state);
         steps.extend(store_credentials::apply_password(&secret, state));
     }
-    if !steps.is_empty() || !set.all_ready() || state.is_operator_paused() {
+    let is_suspended =
+        state.git_sync.as_ref().is_some_and(|sync| sync.state == SyncState::SuspendedByMqctl);
+    if !steps.is_empty() || !set.all_ready() || state.is_operator_paused() || is_suspended {
         let booting = rollout::unready(state, names);
         let (title, detail) = rollout::describe_boot(&booting, names, timeout);
         let boot = Step::reads(title, detail).wait(Condition::AllReady);

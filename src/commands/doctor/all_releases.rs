@@ -1,0 +1,79 @@
+//! `mqctl doctor -A`
+
+use anyhow::Result;
+use serde_json::json;
+
+use super::collect::{DoctorInput, examine};
+use super::page::{CodeFilter, Diagnosis};
+use super::snapshot::Snapshot;
+use super::{DoctorArgs, exit_code};
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::release::credentials;
+use crate::release::discovery::{self, Workload};
+use crate::release::verdict::{self, FailedRead};
+use crate::system::units::count;
+use crate::ui::output;
+
+/// The exit code is the first of these that any release has.
+const WORST_FIRST: [ExitCode; 3] =
+    [ExitCode::ErrorsFound, ExitCode::Unreachable, ExitCode::ChangesFound];
+
+/// A release that cannot be read does not hide the others.
+pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> Result<ExitCode> {
+    let workloads = discovery::list(context)?;
+    let mut failed = Vec::new();
+    if workloads.is_restricted {
+        let reason = "not permitted: list statefulsets in all namespaces";
+        failed.push(FailedRead::new("other namespaces", reason));
+    }
+
+    let mut codes = Vec::new();
+    let mut reports = Vec::new();
+    for workload in &workloads.all {
+        context.set_target_flags(Some(&workload.namespace));
+        let examined = examine_workload(context, workload);
+        context.stop_if_interrupted()?;
+        let snapshot = match examined {
+            Ok(snapshot) => snapshot,
+            Err(error) => {
+                failed.push(FailedRead::from_error(&workload.title(), error));
+                continue;
+            }
+        };
+
+        let diagnosis = Diagnosis::new(&snapshot.target, &snapshot, filter);
+        codes.push(exit_code(args, &diagnosis));
+        if context.json() {
+            reports.push(diagnosis.to_json());
+        } else {
+            super::print(context, &diagnosis);
+            output::print_result("");
+        }
+    }
+
+    if context.json() {
+        output::print_json(&json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "FindingsList",
+            "releases": reports,
+            "failedReads": failed,
+        }));
+    } else {
+        let unhealthy = codes.iter().filter(|code| **code == ExitCode::ErrorsFound).count();
+        let releases = count(workloads.all.len(), "release");
+        let mut page = verdict::page(&failed);
+        page.line(format!("{releases} in {}, {unhealthy} unhealthy", workloads.scope()));
+        output::print_result(page);
+    }
+
+    codes.extend(failed.iter().map(|_| ExitCode::Unreachable));
+    Ok(WORST_FIRST.into_iter().find(|code| codes.contains(code)).unwrap_or(ExitCode::Success))
+}
+
+fn examine_workload(context: &Context, workload: &Workload) -> Result<Snapshot> {
+    let release = discovery::describe(context, workload)?;
+    context.require_tools_for(&release.target)?;
+    let secrets = credentials::to_compare(context, &release)?.secrets;
+    examine(context, &DoctorInput { release: &release, secrets: &secrets })
+}

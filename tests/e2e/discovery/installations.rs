@@ -1,0 +1,139 @@
+//! The ways in which people install RabbitMQ without mqctl.
+
+use serde_json::{Value, json};
+
+use crate::families::plain_helm::{self, PASSWORD};
+use crate::harness::environment::image;
+use crate::harness::family::Family;
+use crate::harness::outage::BOOT;
+use crate::harness::world::{NAME, World};
+
+fn broker_image(world: &World) -> String {
+    format!("{}:{}", image(), world.profile["image"]["tag"].as_str().expect("a tag"))
+}
+
+fn chart(world: &World) -> &str {
+    world.profile["chart"]["ref"].as_str().expect("a chart")
+}
+
+fn until_ready(world: &World, kind: &str, name: &str) {
+    world.namespace.until("the brokers are ready", 2 * BOOT, |namespace| {
+        let workload = namespace.object(kind, name);
+        !workload.is_null() && workload["status"]["readyReplicas"] == workload["spec"]["replicas"]
+    });
+}
+
+/// Creates the objects, and leaves a `helm` that always fails.
+fn apply(world: &World, objects: &[Value]) {
+    world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
+    world.namespace.apply(objects);
+
+    let helm = world.root().join("bin/helm");
+    std::fs::remove_file(&helm).expect("the link");
+    std::os::unix::fs::symlink("/bin/false", helm).expect("a link");
+}
+
+fn written_by_hand(world: &World) -> Vec<Value> {
+    let text = include_str!("manifests.yaml")
+        .replace("IMAGE", &broker_image(world))
+        .replace("PASSWORD", PASSWORD)
+        .replace("NAMESPACE", &world.namespace.0);
+    serde_yaml::from_str(&text).expect("a list of objects")
+}
+
+pub(super) fn manifests(world: &World) {
+    apply(world, &written_by_hand(world));
+    until_ready(world, "statefulset", NAME);
+}
+
+/// One broker with the defaults of its image, and with its cookie file on the volume.
+pub(super) fn single_broker(world: &World, kind: &str) {
+    let mut objects = written_by_hand(world);
+    let mut workload = objects.pop().expect("the StatefulSet");
+    objects[0]["stringData"].as_object_mut().expect("keys").remove("RABBITMQ_ERLANG_COOKIE");
+
+    workload["kind"] = json!(kind);
+    let spec = workload["spec"].as_object_mut().expect("a spec");
+    spec["replicas"] = json!(1);
+    let broker = &mut spec["template"]["spec"]["containers"][1];
+    broker["env"] = json!([broker["env"][4]]);
+    broker["volumeMounts"] = json!([{"name": "disk", "mountPath": "/var/lib/rabbitmq"}]);
+
+    if kind == "Deployment" {
+        spec.remove("serviceName");
+        let mut claim = spec.remove("volumeClaimTemplates").expect("templates")[0].take();
+        claim["apiVersion"] = json!("v1");
+        claim["kind"] = json!("PersistentVolumeClaim");
+        objects.push(claim);
+        spec["template"]["spec"]["volumes"] =
+            json!([{"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}]);
+    }
+
+    objects.push(workload);
+    apply(world, &objects);
+    until_ready(world, kind, NAME);
+}
+
+pub(super) fn plain_helm(world: &World, family: Family) {
+    plain_helm::install(world, family, &plain_helm::values(world, family));
+}
+
+/// Bitnami's chart as a dependency. It generates the password.
+pub(super) fn wrapper_chart(world: &World) {
+    let folder = world.work().join("shop");
+    std::fs::create_dir_all(folder.join("charts")).expect("a folder");
+    World::run(world.command("cp").args(["-rL", chart(world), "shop/charts/rabbitmq"])).expect(0);
+
+    let values = json!({"rabbitmq": plain_helm::values(world, Family::Bitnami)});
+    std::fs::write(folder.join("values.yaml"), values.to_string()).expect("the values");
+    std::fs::write(folder.join("Chart.yaml"), "{apiVersion: v2, name: shop, version: 1.0.0}")
+        .expect("the chart");
+
+    world.helm(&["install", NAME, "./shop", "--create-namespace"]).expect(0);
+    until_ready(world, "statefulset", NAME);
+}
+
+/// Applies Bitnami's chart as Argo CD does: without a Helm release.
+pub(super) fn argo_application(world: &World) {
+    let namespace = &world.namespace;
+    let values = plain_helm::values(world, Family::Bitnami).to_string();
+    std::fs::write(world.work().join("values.json"), values).expect("the values");
+    let rendered = world.helm(&["template", NAME, chart(world), "-f", "values.json"]).expect(0);
+
+    let documents = rendered.stdout.split("\n---").map(serde_yaml::from_str::<Value>);
+    let mut objects: Vec<Value> = documents.flatten().filter(Value::is_object).collect();
+    let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    objects.push(json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": "applications.argoproj.io"},
+        "spec": {
+            "group": "argoproj.io", "scope": "Namespaced",
+            "names": {"kind": "Application", "plural": "applications"},
+            "versions": [{
+                "name": "v1alpha1", "served": true, "storage": true,
+                "schema": {"openAPIV3Schema": schema},
+            }],
+        },
+    }));
+    apply(world, &objects);
+    until_ready(world, "statefulset", NAME);
+
+    namespace.apply(&[json!({
+        "apiVersion": "argoproj.io/v1alpha1", "kind": "Application", "metadata": {"name": NAME},
+        "spec": {"syncPolicy": {"automated": {"selfHeal": true}}},
+        "status": {"resources": [{"kind": "StatefulSet", "name": NAME, "namespace": namespace.0}]},
+    })]);
+}
+
+pub(super) fn rabbitmq_cluster(world: &World) {
+    let cluster = json!({
+        "apiVersion": "rabbitmq.com/v1beta1", "kind": "RabbitmqCluster", "metadata": {"name": NAME},
+        "spec": {
+            "replicas": 2, "image": broker_image(world), "persistence": {"storage": "1Gi"},
+            "resources": world.profile["values"]["resources"],
+            "delayStartSeconds": 5, "terminationGracePeriodSeconds": 30,
+        },
+    });
+    apply(world, &[cluster]);
+    until_ready(world, "statefulset", "mq-server");
+}

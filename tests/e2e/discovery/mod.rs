@@ -1,0 +1,179 @@
+//! RabbitMQ that another person has installed, and mqctl in an empty folder.
+
+mod installations;
+
+use serde_json::{Value, json};
+
+use crate::drill::advice::shell;
+use crate::harness::amqp::{Broker, Kind, messages};
+use crate::harness::environment::{Helm, KHEPRI, MNESIA};
+use crate::harness::family::Family;
+use crate::harness::findings::problems;
+use crate::harness::outage::{BOOT, Removed, halt};
+use crate::harness::runner::Test;
+use crate::harness::running::RunResult;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+
+const QUEUE: &str = "kept";
+
+/// Two brokers are enough for a deadlock.
+pub(crate) fn tests() -> Vec<Test> {
+    let on_mnesia = Setup::builtin(Helm::Four, MNESIA, 2);
+    let on_khepri = Setup::builtin(Helm::Four, KHEPRI, 2);
+    let of_bitnami = Setup::family(Family::Bitnami, Helm::Four, 2);
+
+    let mut long = vec![
+        on_khepri.test("built-in chart", |world| {
+            world.install();
+            survives_a_shutdown(world, NAME);
+        }),
+        of_bitnami.test("wrapper chart", |world| {
+            installations::wrapper_chart(world);
+            survives_a_shutdown(world, NAME);
+        }),
+        // On another cluster, this would replace the definition of a real Argo CD.
+        of_bitnami.test("Argo CD", suspends_argo).on_test_cluster("ipv4"),
+        Setup::operator(Helm::Four, MNESIA, 2).test("RabbitmqCluster", |world| {
+            installations::rabbitmq_cluster(world);
+            survives_a_shutdown(world, "mq-server");
+        }),
+        on_khepri.test("cookie file", repairs_the_cookie_file),
+        on_khepri.test("Deployment", diagnoses_a_deployment),
+    ];
+    for family in [Family::Stable, Family::CloudPirates, Family::Groundhog2k, Family::Custom] {
+        long.push(Setup::family(family, Helm::Three, 2).test(family.word(), move |world| {
+            installations::plain_helm(world, family);
+            survives_a_shutdown(world, NAME);
+        }));
+    }
+
+    let core = on_mnesia.test("manifests", |world| {
+        installations::manifests(world);
+        survives_a_shutdown(world, NAME);
+    });
+    long.into_iter().map(Test::long).chain([core]).collect()
+}
+
+/// Other tests have releases too, so each command names the namespace.
+fn mqctl(world: &World, line: &str) -> RunResult {
+    let mut args = vec!["-n", &world.namespace.0];
+    args.extend(line.split(' '));
+    world.mqctl(&args)
+}
+
+fn connect(world: &World) -> Broker {
+    Broker::connected(world, &["-n", &world.namespace.0])
+}
+
+/// Removes all files, asks `doctor` and `status`, and publishes messages.
+fn meet(world: &World) {
+    std::fs::remove_dir_all(world.work()).expect("the folder");
+    std::fs::create_dir(world.work()).expect("an empty folder");
+    world.link_mqctl();
+
+    let report = mqctl(world, "doctor --wait --suppress TWO-NODES -o json").expect(0).json();
+    assert!(problems(&report).is_empty(), "{report:#}");
+    assert_eq!(mqctl(world, "status mq -o json").expect(0).json()["credentialsAgree"], true);
+    connect(world).fill(QUEUE, Kind::Quorum, 20, None);
+}
+
+/// Waits for the finding, and runs its fix as printed. Returns the output.
+fn follow_fix(world: &World, code: &str) -> String {
+    let mut finding = Value::Null;
+    world.namespace.until(code, BOOT, |_| {
+        finding = mqctl(world, "doctor -o json").json()["findings"][0].take();
+        finding["code"] == code && finding["severity"] == "error"
+    });
+
+    let steps = finding["steps"].as_array().expect("steps").iter();
+    let commands = steps.map(|step| step["command"].as_str().expect("a command"));
+    commands.map(|command| World::run(&mut shell(world, command)).expect(0).everything()).collect()
+}
+
+fn assert_served(world: &World) {
+    mqctl(world, "doctor --wait").expect(0);
+    assert_eq!(connect(world).empty(QUEUE), messages(Kind::Quorum, 20));
+    assert_eq!(std::fs::read_dir(world.work()).expect("the folder").count(), 0);
+}
+
+/// Returns the output of the recovery.
+fn survives_a_shutdown(world: &World, set: &str) -> String {
+    meet(world);
+
+    if world.profile["chart"] == "operator" {
+        let pause = "rabbitmq.com/pauseReconciliation=true";
+        world.namespace.kubectl(&["label", "rabbitmqcluster/mq", pause]);
+    }
+    let removed = Removed::new(world, set);
+    halt(world, &[&format!("{set}-0"), &format!("{set}-1")]);
+    removed.deadlock(world);
+
+    let output =
+        follow_fix(world, if world.is_on_khepri() { "KHEPRI-LEADER" } else { "BOOT-MNESIA" });
+    assert_served(world);
+    output
+}
+
+/// No controller runs, so this shows only what mqctl does to the Application.
+fn suspends_argo(world: &mut World) {
+    installations::argo_application(world);
+    let is_suspended = || {
+        let application = world.namespace.object("applications.argoproj.io", NAME);
+        application["metadata"]["annotations"]["argocd.argoproj.io/skip-reconcile"] == "true"
+    };
+
+    let output = survives_a_shutdown(world, NAME);
+    assert!(output.contains("Argo CD Application `mq` suspended") && !is_suspended(), "{output}");
+
+    mqctl(world, "stop mq --yes").expect(0);
+    assert!(is_suspended());
+    mqctl(world, "start --yes").expect(0);
+    assert!(!is_suspended());
+}
+
+fn repairs_the_cookie_file(world: &mut World) {
+    installations::single_broker(world, "StatefulSet");
+    meet(world);
+
+    world.namespace.kubectl(&["delete", "pod", "mq-0"]);
+    follow_fix(world, "COOKIE");
+    mqctl(world, "doctor --wait").expect(0);
+
+    mqctl(world, "restart --yes").expect(0);
+    assert_served(world);
+}
+
+fn diagnoses_a_deployment(world: &mut World) {
+    installations::single_broker(world, "Deployment");
+    meet(world);
+
+    world.namespace.shell("deployment/mq", "rabbitmq-upgrade drain");
+    follow_fix(world, "MAINTENANCE");
+    assert_served(world);
+
+    assert!(mqctl(world, "logs").expect(0).stdout.contains("Server startup complete"));
+    mqctl(world, "definitions export --file backup.json").expect(0);
+    mqctl(world, "bundle --file bundle.tar.gz").expect(0);
+    world.mqctl(&["doctor", "--from-bundle", "bundle.tar.gz"]).expect(0);
+    mqctl(world, "stop mq --yes").expect(78);
+
+    become_viewer(world);
+    let page = world.mqctl(&["doctor"]).expect(69).stdout;
+    assert!(page.contains("pods/exec") && page.contains("checks passed"), "{page}");
+}
+
+/// Switches to a user who has Kubernetes' role `view` in the namespace, and nothing else.
+fn become_viewer(world: &mut World) {
+    let namespace = &world.namespace;
+    namespace.kubectl(&["create", "rolebinding", "view", "--clusterrole=view", "--user=viewer"]);
+
+    let config = namespace.kubectl(&["config", "view", "--minify", "--flatten", "-o", "json"]);
+    let mut config: Value = serde_json::from_str(&config).expect("JSON");
+    config["users"][0]["user"]["as"] = json!("viewer");
+    config["contexts"][0]["context"]["namespace"] = json!(namespace.0);
+
+    let file = world.root().join("viewer.json");
+    std::fs::write(&file, config.to_string()).expect("a kubeconfig");
+    world.kubeconfig = Some(file);
+}

@@ -1,0 +1,141 @@
+//! Commands on a release that has no profile.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, PASSWORD};
+use crate::harness::world::{PROFILE, World};
+use crate::{doctor, recover};
+
+mod gitops;
+mod login;
+
+fn change(world: &World, file: &str, edit: impl FnOnce(&mut Value)) {
+    let text = std::fs::read(world.path(&format!("cluster/{file}"))).unwrap();
+    let mut object = serde_json::from_slice(&text).unwrap();
+    edit(&mut object);
+    world.object(file, &object);
+}
+
+/// Turns the release into one from manifests, and takes profiles and Helm from the computer.
+fn without_mqctl(world: World) -> World {
+    change(&world, "statefulset.prodmq", |set| {
+        set["metadata"]["namespace"] = json!("rabbitmq");
+        set["spec"]["serviceName"] = json!("prodmq-headless");
+        set["spec"]["selector"] = json!({"matchLabels": {"role": "bus"}});
+        set["spec"]["template"]["spec"]["containers"] = json!([
+            {"name": "metrics", "image": "example/rabbitmq-exporter:1"},
+            {"name": "rabbitmq", "image": "rabbitmq:4.3.6", "env": [
+                {"name": "RABBITMQ_DEFAULT_USER", "value": "user"},
+                {"name": "RABBITMQ_DEFAULT_PASS", "value": PASSWORD},
+            ]},
+        ]);
+    });
+    let mut service = objects::named("Service", "prodmq");
+    service["spec"]["ports"] = json!([{"name": "amqp", "port": 5672}]);
+    world.object("service.prodmq", &service);
+
+    std::fs::remove_dir_all(world.path("work/profiles")).unwrap();
+    world.remove("cluster/secret.prodmq-mqctl-credentials");
+    world.remove("bin/helm");
+    world
+}
+
+pub fn running() -> World {
+    without_mqctl(crate::documentation::states::running())
+}
+
+pub fn after_a_shutdown() -> World {
+    without_mqctl(recover::deadlock())
+}
+
+fn add_workload(world: &World, namespace: &str, name: &str, container: &Value) {
+    let set = json!({
+        "kind": "StatefulSet", "metadata": {"name": name, "namespace": namespace},
+        "spec": {"replicas": 1, "template": {"spec": {"containers": [container]}}},
+    });
+    world.object(&format!("statefulset.{name}"), &set);
+}
+
+#[test]
+fn takes_the_only_release_and_writes_no_file() {
+    let world = running();
+    for image in ["example/rabbitmq-exporter:1", "rabbitmqoperator/cluster-operator:2", "redis:8"] {
+        add_workload(&world, "shop", &image[..5], &json!({"name": "main", "image": image}));
+    }
+
+    let before = world.files();
+    for command in ["doctor", "status", "logs"] {
+        let run = world.run(&[command, "-vv"]).assert_exit(0);
+        run.assert_unchanged();
+        assert!(run.stderr.contains("using the only release, rabbitmq/prodmq"), "{run}");
+        assert!(!run.output().contains(PASSWORD), "{run}");
+    }
+    assert_eq!(world.files(), before);
+
+    // An empty variable in a script must not stop a cluster.
+    world.run(&["stop", "--yes"]).assert_exit(64).assert_unchanged();
+}
+
+#[test]
+fn lists_several_releases_and_diagnoses_all() {
+    let world = running();
+    add_workload(&world, "shop", "bus", &json!({"name": "main", "image": "rabbitmq:4.0.5"}));
+    assert_snapshot!(world.run(&["doctor"]).output(), @"");
+
+    let report = world.run(&["doctor", "-A", "-o", "json"]).assert_exit(4).json();
+    assert_eq!(report["releases"][0]["verdict"], "healthy", "{report:#}");
+    assert_eq!(report["releases"][1]["verdict"], "unhealthy", "{report:#}");
+}
+
+#[test]
+fn a_mistyped_name_leads_to_the_release() {
+    let world = running();
+    assert_snapshot!(world.run(&["doctor", "prodqm"]).output(), @"");
+    world.run(&["doctor", "prodmq", "-n", "rabbitmq"]).assert_exit(0);
+}
+
+#[test]
+fn a_mistyped_profile_is_corrected_instead_of_installed() {
+    let world = World::new();
+    let broker = json!({"name": "main", "image": "rabbitmq:4.0.5"});
+    add_workload(&world, "rabbitmq", "orders", &broker);
+    world.object("namespace.rabbitmq", &objects::named("Namespace", "rabbitmq"));
+    world.profile("prodmq", &format!("{PROFILE}release: ordres\n"));
+
+    let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
+    assert_eq!(report["findings"][0]["steps"], json!([{"profile": {"release": "orders"}}]));
+    for command in ["status", "connect"] {
+        let output = world.run(&[command, "prodmq"]).output();
+        assert!(output.contains("release: orders     if you mean rabbitmq/orders"), "{output}");
+    }
+}
+
+#[test]
+fn no_fix_needs_a_profile() {
+    let world = without_mqctl(doctor::without_image());
+    let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
+    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"");
+}
+
+#[test]
+fn finds_the_release_while_a_recovery_has_deleted_its_statefulset() {
+    let world = after_a_shutdown();
+    let recover = ["recover", "--strategy", "auto", "--yes"];
+    world.run_killed("kill/after", "kubectl * delete statefulset*", &recover);
+    assert!(!world.path("cluster/statefulset.prodmq").exists());
+    change(&world, "configmap.prodmq-mqctl-evidence", |notes| {
+        notes["metadata"]["namespace"] = json!("rabbitmq");
+    });
+
+    let run = world.run(&recover).assert_exit(0);
+    assert!(run.stdout.contains("podManagementPolicy to Parallel in its manifests"), "{run}");
+}
+
+#[test]
+fn counts_the_volumes_of_a_cluster_that_was_scaled_down_in_an_outage() {
+    let world = after_a_shutdown();
+    change(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(1));
+    let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
+    assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report:#}");
+}
