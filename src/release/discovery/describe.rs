@@ -75,9 +75,10 @@ pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release
 /// While no broker is ready, each volume counts as a broker. People scale a StatefulSet down during
 /// an outage, and a recovery must not overlook the volume with the newest data.
 fn usual_replicas(workload: &Workload, names: &RenderedNames, objects: &[Value]) -> u32 {
-    let requested = workload.set.spec.replicas.unwrap_or(1).max(1);
-    if workload.saved_replicas.is_some() || workload.set.status.ready_replicas > 0 {
-        return workload.saved_replicas.unwrap_or(requested).max(1);
+    let requested = workload.set.spec.replicas.unwrap_or(1);
+    let is_serving = requested > 0 && workload.set.status.ready_replicas > 0;
+    if let Some(replicas) = workload.saved_replicas.or(is_serving.then_some(requested)) {
+        return replicas.max(1);
     }
 
     let prefix = format!("{}-{}-", names.claim_template, names.stateful_set);
@@ -85,7 +86,7 @@ fn usual_replicas(workload: &Workload, names: &RenderedNames, objects: &[Value])
         .iter()
         .filter(|object| objects::kind(object) == "PersistentVolumeClaim")
         .filter_map(|claim| objects::name(claim).strip_prefix(&prefix)?.parse::<u8>().ok());
-    ordinals.map(|ordinal| u32::from(ordinal) + 1).fold(requested, u32::max)
+    ordinals.map(|ordinal| u32::from(ordinal) + 1).fold(requested.max(1), u32::max)
 }
 
 /// The newest pod, or a name that no pod has.

@@ -28,7 +28,7 @@ fn without_mqctl(world: World) -> World {
             {"name": "rabbitmq", "image": "rabbitmq:4.3.6", "env": [
                 {"name": "RABBITMQ_DEFAULT_USER", "value": "user"},
                 {"name": "RABBITMQ_DEFAULT_PASS", "value": PASSWORD},
-            ]},
+            ], "volumeMounts": [{"name": "data", "mountPath": "/var/lib/rabbitmq"}]},
         ]);
     });
     let mut service = objects::named("Service", "prodmq");
@@ -81,7 +81,14 @@ fn takes_the_only_release_and_writes_no_file() {
 fn lists_several_releases_and_diagnoses_all() {
     let world = running();
     add_workload(&world, "shop", "bus", &json!({"name": "main", "image": "rabbitmq:4.0.5"}));
-    assert_snapshot!(world.run(&["doctor"]).output(), @"");
+    assert_snapshot!(world.run(&["doctor"]).output(), @"
+    $ mqctl doctor   [exit 64]
+    error: several releases are possible:
+      rabbitmq/prodmq
+      shop/bus
+    hint: mqctl doctor prodmq -n rabbitmq
+    hint: mqctl doctor -A   # checks all of them
+    ");
 
     let report = world.run(&["doctor", "-A", "-o", "json"]).assert_exit(4).json();
     assert_eq!(report["releases"][0]["verdict"], "healthy", "{report:#}");
@@ -91,7 +98,13 @@ fn lists_several_releases_and_diagnoses_all() {
 #[test]
 fn a_mistyped_name_leads_to_the_release() {
     let world = running();
-    assert_snapshot!(world.run(&["doctor", "prodqm"]).output(), @"");
+    assert_snapshot!(world.run(&["doctor", "prodqm"]).output(), @"
+    $ mqctl doctor prodqm   [exit 65]
+    error: no profile `prodqm`; looked for profiles/prodqm.yaml, ~/home/.config/mqctl/profiles/prodqm.yaml
+    no release of this name in kube context `test`
+    existing releases: rabbitmq/prodmq
+    hint: mqctl doctor prodmq -n rabbitmq
+    ");
     world.run(&["doctor", "prodmq", "-n", "rabbitmq"]).assert_exit(0);
 }
 
@@ -115,7 +128,7 @@ fn a_mistyped_profile_is_corrected_instead_of_installed() {
 fn no_fix_needs_a_profile() {
     let world = without_mqctl(doctor::without_image());
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
-    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"");
+    assert_snapshot!(report["findings"][0]["fix"].as_str().unwrap(), @"correct it in its manifests     or for now: kubectl --context test --namespace rabbitmq edit statefulset/prodmq");
 }
 
 #[test]

@@ -48,12 +48,14 @@ fn lists_all_releases() {
     test / all namespaces
     namespace   release   chart             version   ready     health      managed
     rabbitmq    prodmq    rabbitmq-16.0.1   4.3.6     2/3       unhealthy   yes
-    shop        prodmq    rabbitmq-16.0.1   4.0.5     2/3       -           after import
-    team        bus       rabbitmq-16.0.1   ?         2/3       -           no: not adopted
+    shop        prodmq    rabbitmq-16.0.1   4.0.5     2/3       unhealthy   after import
+    team        bus       rabbitmq-16.0.1   ?         2/3       unhealthy   no: not adopted
     team        plain     -                 ?         stopped   -           no: not Helm
 
     next: mqctl doctor prodmq
-    next: mqctl init shop-prodmq --from-release prodmq -n shop
+    next: mqctl doctor shop/prodmq
+    next: mqctl doctor bus -n team
+    next: mqctl status plain -n team
     ");
 }
 
@@ -82,11 +84,11 @@ fn lists_releases_without_a_stateful_set() {
     $ mqctl list   [exit 0]
     test / all namespaces
     namespace   release   chart             version   ready            health      managed
-    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              -           after import
+    shop        bus       rabbitmq-16.0.1   4.0.5     2/3              unhealthy   after import
     rabbitmq    prodmq    -                 ?         no StatefulSet   unhealthy   yes
     shop        deleted   -                 ?         volumes only     -           no: no profile
 
-    next: mqctl init bus --from-release bus -n shop
+    next: mqctl doctor bus -n shop
     next: mqctl doctor prodmq
     ");
     world.respond(

@@ -225,10 +225,8 @@ impl Recovery<'_> {
     }
 
     fn verify_brokers(&self) -> Step {
-        let expected = ExpectedHealth {
-            any_password: self.input.rotation.is_some(),
-            ..ExpectedHealth::of(self.input.release)
-        };
+        let mut expected = ExpectedHealth::of(self.input.release);
+        expected.any_password |= self.input.rotation.is_some();
 
         let detail = "asks each broker for members, alarms and cookie";
         let step = if expected.any_password {
