@@ -39,6 +39,8 @@ pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release
     let sources = kubectl::items(&replies[1]);
 
     let mut names = RenderedNames::from_stateful_set(set, broker, &objects, release, &own_secret);
+    // The copy that a recovery has saved is Parallel, but the source of the release may not be.
+    names.parallel &= !workload.is_saved;
     // A Service may select pods by nothing but `app: NAME`, so mqctl's objects must not get that.
     if !workload.has_helm_release {
         INSTANCE.clone_into(&mut names.release_label);

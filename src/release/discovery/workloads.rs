@@ -17,6 +17,7 @@ use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
 
 /// A StatefulSet or a Deployment that runs RabbitMQ.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub(crate) struct Workload {
     /// The name of the RabbitmqCluster or the Helm release, or else of the workload itself.
     pub(crate) release: String,
@@ -26,6 +27,8 @@ pub(crate) struct Workload {
     pub(crate) is_deployment: bool,
     /// A Deployment has the same fields, as far as mqctl reads them.
     pub(crate) set: StatefulSet,
+    /// `set` is the copy that an unfinished operation has saved.
+    pub(super) is_saved: bool,
     /// The number of brokers that a stop or a recovery has saved.
     pub(super) saved_replicas: Option<u32>,
 }
@@ -50,6 +53,7 @@ impl Workload {
             has_helm_release: of_helm == Some(release),
             has_operator,
             is_deployment,
+            is_saved: false,
             saved_replicas: StopNote::read(object).map(|note| note.replicas),
             set,
         })
@@ -62,7 +66,7 @@ impl Workload {
         let saved = of_recovery.or_else(|| recovery_note::saved_statefulset(&notes))?;
 
         let workload = Self::read(&saved, &config_map["metadata"]["namespace"], false)?;
-        Some(Self { saved_replicas: workload.set.spec.replicas, ..workload })
+        Some(Self { is_saved: true, saved_replicas: workload.set.spec.replicas, ..workload })
     }
 
     /// `NAMESPACE/NAME`
