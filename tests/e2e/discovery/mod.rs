@@ -4,7 +4,7 @@ mod installations;
 
 use serde_json::{Value, json};
 
-use crate::drill::advice::shell;
+use crate::drill::advice::Advised;
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::{Helm, KHEPRI, MNESIA};
 use crate::harness::family::Family;
@@ -79,16 +79,17 @@ fn meet(world: &World) {
 }
 
 /// Waits for the finding, and runs its fix as printed. Returns the output.
-fn follow_fix(world: &World, code: &str) -> String {
+fn follow_fix(world: &mut World, code: &str) -> String {
     let mut finding = Value::Null;
     world.namespace.until(code, BOOT, |_| {
-        finding = mqctl(world, "doctor -o json").json()["findings"][0].take();
+        finding = mqctl(world, "doctor -o json").json()["findings"][0].clone();
         finding["code"] == code && finding["severity"] == "error"
     });
 
-    let steps = finding["steps"].as_array().expect("steps").iter();
-    let commands = steps.map(|step| step["command"].as_str().expect("a command"));
-    commands.map(|command| World::run(&mut shell(world, command)).expect(0).everything()).collect()
+    let mut advised = Advised::default();
+    advised.follow(world, &finding);
+    assert!(advised.transcript().ends_with("[exit 0]\n"), "{}", advised.transcript());
+    advised.transcript().to_owned()
 }
 
 fn assert_served(world: &World) {
@@ -98,7 +99,7 @@ fn assert_served(world: &World) {
 }
 
 /// Returns the output of the recovery.
-fn survives_a_shutdown(world: &World, set: &str) -> String {
+fn survives_a_shutdown(world: &mut World, set: &str) -> String {
     meet(world);
 
     if world.profile["chart"] == "operator" {
@@ -118,18 +119,21 @@ fn survives_a_shutdown(world: &World, set: &str) -> String {
 /// No controller runs, so this shows only what mqctl does to the Application.
 fn suspends_argo(world: &mut World) {
     installations::argo_application(world);
-    let is_suspended = || {
+    let is_suspended = |world: &World| {
         let application = world.namespace.object("applications.argoproj.io", NAME);
         application["metadata"]["annotations"]["argocd.argoproj.io/skip-reconcile"] == "true"
     };
 
     let output = survives_a_shutdown(world, NAME);
-    assert!(output.contains("Argo CD Application `mq` suspended") && !is_suspended(), "{output}");
+    assert!(
+        output.contains("Argo CD Application `mq` suspended") && !is_suspended(world),
+        "{output}"
+    );
 
     mqctl(world, "stop mq --yes").expect(0);
-    assert!(is_suspended());
+    assert!(is_suspended(world));
     mqctl(world, "start --yes").expect(0);
-    assert!(!is_suspended());
+    assert!(!is_suspended(world));
 }
 
 fn repairs_the_cookie_file(world: &mut World) {

@@ -11,7 +11,7 @@ const MOST_HINTS: usize = 3;
 
 /// What the person has typed and read.
 #[derive(Default)]
-pub(super) struct Advised {
+pub(crate) struct Advised {
     transcript: String,
 }
 
@@ -46,12 +46,12 @@ impl<'a> Step<'a> {
 }
 
 impl Advised {
-    pub(super) fn transcript(&self) -> &str {
+    pub(crate) fn transcript(&self) -> &str {
         &self.transcript
     }
 
     /// Takes the steps of a fix of `doctor` in their order.
-    pub(super) fn follow(&mut self, world: &mut World, finding: &Value) {
+    pub(crate) fn follow(&mut self, world: &mut World, finding: &Value) {
         let fix = finding["fix"].as_str().expect("a fix");
         self.transcript += &format!("fix: {fix}\n");
 
