@@ -72,7 +72,9 @@ fn meet(world: &World) {
     std::fs::create_dir(world.work()).expect("an empty folder");
     world.link_mqctl();
 
-    let report = mqctl(world, "doctor --wait --suppress TWO-NODES -o json").expect(0).json();
+    // By default, the chart of CloudPirates does not tell the brokers their memory limit.
+    let report =
+        mqctl(world, "doctor --wait --suppress TWO-NODES --suppress MEM -o json").expect(0).json();
     assert!(problems(&report).is_empty(), "{report:#}");
     assert_eq!(mqctl(world, "status mq -o json").expect(0).json()["credentialsAgree"], true);
     connect(world).fill(QUEUE, Kind::Quorum, 20, None);
