@@ -53,6 +53,7 @@ attempt(Name, Repair) ->
 
 
 start_vhost(Vhost) ->
+    make_accessible(rabbit_vhost:msg_store_dir_path(Vhost)),
     case rabbit_vhost_sup_sup:start_vhost(Vhost) of
         {ok, _} -> ok;
         {error, {already_started, _}} -> ok;
@@ -144,7 +145,20 @@ empty_quorum_queue(Queue, Job) ->
     ra:trigger_election(Server).
 
 
+%% Lets the owner read and write all below a path. Fails for a file of another owner: it is not damaged, and must stay.
+make_accessible(Path) ->
+    case file:read_link_info(Path) of
+        {ok, {file_info, _, Type, Access, _, _, _, Mode, _, _, _, _, _, _}} when Type =/= symlink ->
+            Access =:= read_write orelse file:change_mode(Path, Mode bor 8#700) =:= ok orelse
+            mqctl_errors:fail("the broker may not use ~ts; correct its owner, and nothing is lost", [Path]),
+            [ make_accessible(filename:join(Path, Name)) || {ok, Names} <- [file:list_dir(Path)], Name <- Names ];
+        _ ->
+            ok
+    end.
+
+
 set_aside(Folder) ->
+    make_accessible(Folder),
     Time = integer_to_list(erlang:system_time(second)),
     Copy = filename:join([filename:dirname(mqctl_versions:data_folder()), "mqctl-copy-of-damaged-files", Time, filename:basename(Folder)]),
     ok = filelib:ensure_dir(Copy),

@@ -28,9 +28,10 @@ pub(super) fn queues(snapshot: &Snapshot) -> Vec<Finding> {
     let (classic, replicated): (Vec<_>, Vec<_>) =
         down.into_iter().partition(|fault| fault.queue.kind == QueueType::Classic);
 
+    // A virtual host that fails at the boot does not start its quorum queues either.
     let findings = [
-        leaderless(snapshot, &replicated),
         stopped_vhosts(snapshot, cluster),
+        leaderless(snapshot, &replicated),
         stopped_classic_queues(snapshot, &classic),
         missing_members(snapshot, running),
     ];

@@ -50,8 +50,11 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             evidence: &["may not read a file below msg_stores/"],
-            emptied: &["classic.mq-0"],
             ..Fault::new("the message store is unreadable", ONE_BROKER, forbid_store, "STOPPED-Q")
+        },
+        Fault {
+            emptied: &["classic.mq-0"],
+            ..Fault::new("the message store is destroyed", ONE_BROKER, destroy_store, "STOPPED-Q")
         },
         Fault {
             evidence: &["schema.DAT", "give up the data of mq-2"],
@@ -112,6 +115,11 @@ fn cut_segment(release: &mut Release) {
     release.ledger.write_through("mq-0");
     eval(&release.world, "mq-0", "ra_log_wal:force_roll_over(ra_log_wal), timer:sleep(2000).");
     damage(release, "truncate -s -100 rabbit@*/quorum/*/*/*.segment");
+}
+
+fn destroy_store(release: &mut Release) {
+    let store = "msg_store_persistent";
+    damage(release, &format!("cd rabbit@*/msg_stores/vhosts/*/; rm -r {store}; touch {store}"));
 }
 
 fn forbid_store(release: &mut Release) {
