@@ -18,6 +18,7 @@ pub use release::Release;
 pub use schema::schema;
 pub use spec::{Credentials, FORMAT, Image, Profile, SecretSource, Storage, Timeouts, Warning};
 pub use validate::chart::ChartLookupFn;
+pub(crate) use validate::credentials::check_username;
 pub(crate) use validate::even_replicas_warning;
 pub(crate) use validate::values::remove;
 

@@ -11,6 +11,7 @@ use super::deploy::release_change::{Operation, OptIns};
 use super::expose::open_users;
 use super::init::read_files;
 use super::lifecycle::delete::{self, DeleteArgs};
+use super::lifecycle::stop;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
@@ -20,6 +21,7 @@ use crate::helm::manifest_diff::{is_kept, object_name};
 use crate::kube::objects;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
+use crate::release::discovery;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
@@ -37,6 +39,7 @@ mod old_release;
 pub mod planner;
 mod queues;
 pub mod transfer;
+mod without_profile;
 
 /// Move a release and its messages to another chart
 ///
@@ -49,12 +52,15 @@ pub mod transfer;
 /// durable are not moved.
 ///
 /// mqctl translates the values of the old chart. The plan names each setting that is left behind.
+/// A release without a profile always moves side by side, with the settings of its live objects.
+/// With --as, the chart may stay the same: for quorum queues, or for another RabbitMQ version.
 ///
 /// The same command resumes an interrupted migration; --to-chart is optional then. Exit code 75
 /// means that messages are left or that clients still use the old release. Exit code 3 means that
 /// queues or messages are missing in the new release.
 ///
 /// --retire then stops and uninstalls the old release. Its volumes, Secret and profile are kept.
+/// A release without a profile is only stopped.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl migrate prodmq --to-chart builtin --dry-run       show the plan only
@@ -63,7 +69,7 @@ pub mod transfer;
   mqctl migrate prodmq --to-chart operator                move to a RabbitmqCluster
   mqctl migrate prodmq --retire                           uninstall prodmq")]
 pub struct MigrateArgs {
-    /// Profile name (reads profiles/NAME.yaml)
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Move to this chart; not needed to resume a migration
@@ -88,25 +94,35 @@ pub struct MigrateArgs {
     pub operator: OperatorArgs,
 }
 
+impl MigrateArgs {
+    /// Returns whether no flag asks for a second release.
+    fn only_changes_chart(&self) -> bool {
+        self.new.is_none() && self.queues.is_none() && self.image_tag.is_none()
+    }
+}
+
 pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load(args.name.as_deref())?;
+    let release = discovery::load(context, args.name.as_deref())?;
+    without_profile::require_stateful_set(&release.profile)?;
     context.require_tools()?;
     if args.retire {
         return retire(args, context, &release);
     }
-    if args.to_chart.is_some() {
-        require_plain_listener(&release.profile)?;
+    if args.to_chart.is_some()
+        && listeners::Listeners::from_profile(&release.profile).plain_is_off()
+    {
+        return Err(no_plain_listener(&release.profile.name).into());
     }
 
     let old = OldRelease::read(context, &release)?;
     let new = NewRelease::find(args, context, &old)?;
     let layouts = chart_change::compare_layouts(&release.profile, &new.release.profile);
 
-    // A second release is not needed if the new chart can use the volumes.
-    let only_changes_chart =
-        args.new.is_none() && args.queues.is_none() && args.image_tag.is_none();
+    // A second release is not needed if the new chart can use the volumes. Without a profile, the
+    // names of the brokers and the owner of their files would be guesses.
+    let fits = old.live.is_none() && layouts.iter().all(LayoutComparison::fits);
     let has_begun = old.state.migration().is_some() || new.draft.is_none();
-    if only_changes_chart && !has_begun && layouts.iter().all(LayoutComparison::fits) {
+    if args.only_changes_chart() && !has_begun && fits {
         let chart = args.to_chart.as_deref().unwrap_or_default();
         return Ok(in_place::show(context, &old, &new.release.profile, chart, &layouts));
     }
@@ -127,18 +143,13 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
 }
 
 /// Refuses a migration if the shovels could not connect to the old brokers.
-fn require_plain_listener(old: &Profile) -> Result<()> {
-    if !listeners::Listeners::from_profile(old).plain_is_off() {
-        return Ok(());
-    }
-
+fn no_plain_listener(old: &str) -> Failure {
     let message = format!(
-        "`{}` has no plain AMQP listener (`listeners.tcp = none`), which mqctl needs to move \
-         messages",
-        old.name
+        "`{old}` has no plain AMQP listener (`listeners.tcp = none`), which mqctl needs to move \
+         messages"
     );
     let hint = "enable it during the migration, then run the same command again";
-    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
+    Failure::before_changes(ErrorKind::Mismatch, message).hint(hint)
 }
 
 /// Installs the new release and moves all messages to it.
@@ -153,9 +164,13 @@ fn side_by_side(
     let lease = old.lease();
     let external = old.external_service();
 
-    // The new release gets all users, except for a `guest` that anyone can log in as.
-    let open_users = open_users::refuse(context, &old.release.target, &old.state, &["guest"])?;
-    let local = new.credentials(context, &mut old.credentials)?;
+    let about_users: Vec<Text> = if let Some(live) = &old.live {
+        without_profile::check_users(context, &old, live, profile)?.iter().map(Text::from).collect()
+    } else {
+        // `OldRelease::import_purpose` decides about `guest`.
+        Vec::from_iter(open_users::refuse(context, &old.release.target, &old.state, &["guest"])?)
+    };
+    let local = new.credentials(context, &mut old)?;
     let mut installation = install::prepare_for(
         context,
         &new.release,
@@ -181,6 +196,7 @@ fn side_by_side(
     }
 
     let mut plan = planner::migrate(MigrationInput {
+        purpose: old.import_purpose(),
         mark: old.state.migration(),
         old: old.endpoint,
         new: endpoint,
@@ -199,7 +215,7 @@ fn side_by_side(
     })?;
 
     plan.warnings.extend(new.warnings.iter().map(Text::from));
-    plan.warnings.extend(open_users);
+    plan.warnings.extend(about_users);
     if !old.release.profile.users.is_empty() && profile.users.is_empty() {
         let path = profile.path.display();
         let warning =
@@ -209,11 +225,10 @@ fn side_by_side(
     context.run_plan(&plan, &mut installation.found.secrets)
 }
 
-/// Deletes the old release after its messages have moved. Its volumes stay.
+/// Ends the old release after its messages have moved. Its volumes stay.
 fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<ExitCode> {
     let profile = &release.profile;
-    let delete = DeleteArgs { name: args.name.clone(), purge: false, repair_record: false };
-    let (deletion, state) = delete::plan(context, release, &delete)?;
+    let (deletion, state) = plan_end(context, release)?;
 
     let mut plan = match state.migration() {
         None if state.stateful_set.is_some() => {
@@ -237,6 +252,24 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
     context.run_plan(&plan, &mut SecretStore::default())
 }
 
+/// Without a profile, mqctl only stops the brokers. Their Helm release may contain applications.
+fn plan_end(context: &Context, release: &Release) -> Result<(Plan, ClusterState)> {
+    if release.profile.discovered.is_none() {
+        let delete = DeleteArgs { name: None, purge: false, repair_record: false };
+        return delete::plan(context, release, &delete);
+    }
+
+    let state = stop::read_all_objects(context, release)?;
+    let plan = if state.claims.is_empty() {
+        let warning =
+            "the old brokers keep running, because they have no volume claims for their data";
+        Plan { warnings: vec![warning.into()], ..Plan::new("migrate", release, &state, Vec::new()) }
+    } else {
+        stop::plan(context, release, &state)?
+    };
+    Ok((plan, state))
+}
+
 /// Plans the retirement, if neither clients nor the new release need the old one any more.
 fn plan_checked_retirement(
     context: &Context,
@@ -245,7 +278,9 @@ fn plan_checked_retirement(
     new_profile: Profile,
     deletion: Plan,
 ) -> Result<Plan> {
-    require_independent(context, release, &new_profile)?;
+    if release.profile.discovered.is_none() {
+        require_independent(context, release, &new_profile)?;
+    }
     let ingress_reminder = ingress_reminder(&new_profile);
     let new_release = context.release(new_profile)?;
 

@@ -2,11 +2,12 @@
 //! its secrets.
 
 use std::io;
+use std::path::PathBuf;
 
 use anyhow::Result;
 use serde_json::Value;
 
-use super::{MigrateArgs, OldRelease, queues};
+use super::{MigrateArgs, OldRelease, queues, without_profile};
 use crate::chart::ChartRequest;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
@@ -64,7 +65,10 @@ impl NewRelease {
         // The translation needs the names of the new release, which only a first draft tells.
         let first_draft =
             draft_profile(args, context, old, &name, &Translation::default())?.profile;
-        require_another_chart(old_profile, &first_draft)?;
+        if args.only_changes_chart() && old.state.migration().is_none() {
+            require_another_chart(old_profile, &first_draft)?;
+        }
+        require_own_service(old, &first_draft)?;
 
         if let Some(existing) = load_existing(context, old_profile, &name)? {
             require_same_place(&existing, &first_draft)?;
@@ -99,20 +103,24 @@ impl NewRelease {
         Ok(Self { release: context.release(new)?, draft: None, warnings })
     }
 
-    /// Returns the credentials of the new release, which are those of the old one.
+    /// Returns the credentials of the new release, which are those of the old one. A new
+    /// administrator gets a password of its own.
     ///
     /// # Errors
     /// The new release already has other credentials: exit 78, nothing changed.
     pub(super) fn credentials(
         &self,
         context: &Context,
-        old: &mut ResolvedCredentials,
+        old: &mut OldRelease<'_>,
     ) -> Result<ResolvedCredentials> {
         let profile = &self.release.profile;
         let mut local = credentials::local(context, profile)?;
 
+        if old.live.is_some() && !old.shares_first_user(profile) {
+            old.credentials.secrets.remove(SecretKind::Password);
+        }
         for kind in SecretKind::BOTH {
-            let Some(secret) = old.secrets.remove(kind) else { continue };
+            let Some(secret) = old.credentials.secrets.remove(kind) else { continue };
             let Some(existing) = local.secrets.get(kind) else {
                 local.insert(kind, secret, CredentialOrigin::Cluster);
                 continue;
@@ -149,7 +157,8 @@ fn new_name(args: &MigrateArgs, old: &OldRelease<'_>) -> Result<String> {
             .into());
     }
 
-    let name = args.new.as_ref().or(current).cloned().unwrap_or_else(|| format!("{old_name}-next"));
+    let stem = if old.live.is_some() { old.release.profile.release.as_str() } else { old_name };
+    let name = args.new.as_ref().or(current).cloned().unwrap_or_else(|| format!("{stem}-next"));
     let problem = match name.parse::<ReleaseName>() {
         Err(expected) => expected.to_string(),
         Ok(release) if release == old.release.profile.release || name == *old_name => {
@@ -174,8 +183,8 @@ fn draft_profile(
     name: &str,
     translation: &Translation,
 ) -> Result<ProfileDraft> {
-    let profile = &old.release.profile;
-    let path = profile.path.with_file_name(format!("{name}.yaml"));
+    let profile = old.settings();
+    let path = profile_path(context, profile, name);
     let (repository, tag) = chart_change::image(profile, &old.inventory.version);
 
     let mut answers = InitAnswers::default()
@@ -208,7 +217,7 @@ fn draft_profile(
 
 /// Returns the values with which the chart of `new` serves the clients of the old release.
 pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -> Translation {
-    let profile = &old.release.profile;
+    let profile = old.settings();
     let active = &old.inventory.plugins;
     let mut translation = translate(profile, new);
 
@@ -228,7 +237,7 @@ pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -
         translation.values.extend(chart_change::with_plugins(&plugins));
     }
 
-    if profile.chart == new.chart && !to_quorum {
+    if profile.chart == new.chart && !to_quorum && old.live.is_none() {
         // Clients that declare queues without a type need the same default as before.
         if let Some(kind) = old.state.initial_queue_type() {
             translation.values.insert(INITIAL_QUEUE_TYPE.to_owned(), kind.into());
@@ -236,6 +245,9 @@ pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -
     } else {
         queues::add_values(&mut translation.values, new, to_quorum);
     }
+
+    without_profile::add_values(&mut translation.values, old);
+    translation.warnings.extend(old.live.iter().flat_map(|live| live.warnings.clone()));
     translation
 }
 
@@ -248,6 +260,12 @@ pub(super) fn load(context: &Context, old: &Profile, name: &str) -> Result<Profi
         return Ok(profile);
     }
 
+    if old.discovered.is_some() {
+        let message = format!("`{}` moves to `{name}`, whose profile was not found", old.name);
+        let hint = "run the command in the folder in which the migration began";
+        return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
+    }
+
     let message = format!("profile `{name}` was not found beside the profile of `{}`", old.name);
     let hint = "pass the name of the new release: --as NEW";
     Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into())
@@ -255,7 +273,7 @@ pub(super) fn load(context: &Context, old: &Profile, name: &str) -> Result<Profi
 
 /// Returns the profile with the new name, if its file exists.
 fn load_existing(context: &Context, old: &Profile, name: &str) -> Result<Option<Profile>> {
-    let path = old.path.with_file_name(format!("{name}.yaml"));
+    let path = profile_path(context, old, name);
     let lookup = chart_lookup(context);
     match profile::load_with(&path, &|request| lookup.metadata(request)) {
         Ok(profile) => Ok(Some(profile)),
@@ -263,6 +281,17 @@ fn load_existing(context: &Context, old: &Profile, name: &str) -> Result<Option<
         Err(LoadError::ChartLookup(error)) => Err(error),
         Err(error) => Err(Failure::new(ErrorKind::InvalidProfile, error.to_string()).into()),
     }
+}
+
+/// The new profile is beside the old one, or else where the other commands look for it.
+fn profile_path(context: &Context, old: &Profile, name: &str) -> PathBuf {
+    let file = format!("{name}.yaml");
+    if old.discovered.is_none() {
+        return old.path.with_file_name(file);
+    }
+
+    let search_path = context.search_path();
+    profile::find(name, None, &search_path).unwrap_or_else(|_| search_path.working.join(file))
 }
 
 fn chart_lookup(context: &Context) -> ChartLookup<'_> {
@@ -283,14 +312,17 @@ fn invalid_draft(error: &profile::InvalidProfile, chart: &str) -> Failure {
 }
 
 fn require_another_chart(old: &Profile, new: &Profile) -> Result<()> {
-    if old.chart != new.chart || old.embedded != new.embedded {
+    if old.discovered.is_some() || old.chart != new.chart || old.embedded != new.embedded {
         return Ok(());
     }
 
     let name = &old.name;
     let message = format!("`{name}` already uses this chart: {}", old.chart_title());
     let hint = text!["to change its settings, edit the profile, then: ", mqctl!["upgrade", name]];
-    Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into())
+    let chart = if new.uses_operator() { "operator" } else { "builtin" };
+    let beside = mqctl!["migrate", name, "--to-chart", chart, "--as", new.name]
+        .comment("moves to a second release");
+    Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).hint(beside).into())
 }
 
 /// Checks that the existing profile has the requested chart and the namespace of the draft.
@@ -314,7 +346,7 @@ fn require_own_pods(old: &Profile, new: &Profile) -> Result<()> {
     for (selecting, other) in [(old, new), (new, old)] {
         let name = &selecting.release;
         if selecting.uses_operator()
-            && other.pod_labels()[selecting.release_label()] == name.as_str()
+            && other.pod_labels()["app.kubernetes.io/name"] == name.as_str()
         {
             let message = format!(
                 "the operator's Service `{name}` would also send clients to the pods of `{}`",
@@ -325,6 +357,32 @@ fn require_own_pods(old: &Profile, new: &Profile) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Refuses an old Service whose selector also matches the new pods. Clients and shovels would then
+/// reach either cluster.
+fn require_own_service(old: &OldRelease<'_>, new: &Profile) -> Result<()> {
+    let Some(service) = old.live.as_ref().and(old.state.client_service.as_ref()) else {
+        return Ok(());
+    };
+    let selector = &service.spec.selector;
+    let labels = new.pod_labels();
+    if selector.is_empty() || selector.iter().any(|(key, value)| labels[key] != value.as_str()) {
+        return Ok(());
+    }
+
+    let name = &service.metadata.name;
+    let message = format!("Service `{name}` would also send clients to the pods of `{}`", new.name);
+    let one_pod = format!("statefulset.kubernetes.io/pod-name={}", old.endpoint.pod);
+    let narrow = old.release.target.kubectl(&["set", "selector", "service", name, &one_pod]);
+    let is_for_peers =
+        old.release.profile.replicas > 1 && name == old.release.names.headless_service();
+    let hint = if is_for_peers {
+        "add a label that only the old pods have to its selector".into()
+    } else {
+        narrow.comment("sends new connections to this broker only")
+    };
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }
 
 fn serves_tls(profile: &Profile) -> bool {

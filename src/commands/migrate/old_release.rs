@@ -4,6 +4,8 @@ use anyhow::Result;
 
 use super::planner;
 use super::transfer::ClusterEndpoint;
+use super::without_profile::{self, LiveSettings};
+use crate::chart::ChartRef;
 use crate::commands::definitions::backup;
 use crate::commands::deploy::preconditions::require_brokers;
 use crate::context::Context;
@@ -12,7 +14,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure, failure_of};
 use crate::kube::kubectl::Permission;
 use crate::kube::objects::Service;
-use crate::profile::definitions::Definitions;
+use crate::profile::definitions::{Definitions, DefinitionsDocument, ImportPurpose};
 use crate::profile::{Profile, Release, listeners};
 use crate::rabbitmq::inventory::{self, ClusterInventory};
 use crate::release::credentials::{self, ResolvedCredentials, broker_check};
@@ -32,6 +34,8 @@ pub(super) struct OldRelease<'a> {
     pub(super) credentials: ResolvedCredentials,
     pub(super) endpoint: ClusterEndpoint,
     pub(super) inventory: ClusterInventory,
+    /// `None` if the release has a profile.
+    pub(super) live: Option<LiveSettings>,
 }
 
 impl<'a> OldRelease<'a> {
@@ -43,17 +47,50 @@ impl<'a> OldRelease<'a> {
         require_permissions(&state, target)?;
 
         let local = credentials::local(context, profile)?;
-        let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+        let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
         let endpoint = ready_endpoint(release, &state)?;
 
-        // The shovels log in with the password.
-        let user = &profile.credentials.username;
-        let answers =
-            broker_check::ask(context, target, user, state.running(), &credentials.secrets)?;
-        credentials::check_against_brokers(&credentials, release, &answers, &SecretKind::BOTH)?;
+        if profile.discovered.is_some() {
+            credentials.secrets =
+                without_profile::fetch_secrets(context, release, &state, credentials.secrets)?;
+        } else {
+            // The shovels log in with the password.
+            let user = &profile.credentials.username;
+            let answers =
+                broker_check::ask(context, target, user, state.running(), &credentials.secrets)?;
+            credentials::check_against_brokers(&credentials, release, &answers, &SecretKind::BOTH)?;
+        }
 
         let inventory = fetch_inventory(context, &endpoint)?;
-        Ok(Self { release, state, credentials, endpoint, inventory })
+        let mut old = Self { release, state, credentials, endpoint, inventory, live: None };
+        if let Some(discovered) = &profile.discovered {
+            old.live = Some(LiveSettings::fetch(context, &old, discovered)?);
+        }
+        Ok(old)
+    }
+
+    /// Returns the profile from which the new one is drafted.
+    pub(super) fn settings(&self) -> &Profile {
+        self.live.as_ref().map_or(&self.release.profile, |live| &live.profile)
+    }
+
+    /// Returns whether both releases have the same first user, and mqctl has its password.
+    pub(super) fn shares_first_user(&self, new: &Profile) -> bool {
+        self.release.profile.credentials.username == new.credentials.username
+            && self.credentials.secrets.get(SecretKind::Password).is_some()
+    }
+
+    pub(super) fn import_purpose(&self) -> ImportPurpose {
+        let keeps_guest = match &self.live {
+            Some(live) => live.open_users.iter().any(|user| user == "guest"),
+            // mqctl's charts create no `guest`, so it was added or has moved there on purpose.
+            None => self.release.profile.chart == ChartRef::Builtin,
+        };
+        if keeps_guest { ImportPurpose::MigrationWithGuest } else { ImportPurpose::Migration }
+    }
+
+    pub(super) fn export(&self, context: &Context) -> Result<DefinitionsDocument> {
+        backup::fetch(context, &self.endpoint.target, &self.endpoint.pod)
     }
 
     /// Returns the name of mqctl's own Service for external clients, if it exists.
@@ -68,8 +105,8 @@ impl<'a> OldRelease<'a> {
         context: &Context,
         new: &Profile,
     ) -> Result<Definitions> {
-        let exported = backup::fetch(context, &self.endpoint.target, &self.endpoint.pod)?;
-        Ok(Definitions::select(exported, &new.credentials.username, true))
+        let exported = self.export(context)?;
+        Ok(Definitions::select(exported, &new.credentials.username, self.import_purpose()))
     }
 
     pub(super) fn lease(&self) -> AdditionalLease {
@@ -91,7 +128,23 @@ pub(super) fn ready_endpoint(release: &Release, state: &ClusterState) -> Result<
         let hint = mqctl!["doctor", release.profile.name];
         return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     };
-    Ok(endpoint(release, pod))
+
+    let mut endpoint = endpoint(release, pod);
+    if release.profile.discovered.is_some()
+        && let Some(port) = amqp_port(state, &release.target.container)
+    {
+        let service = release.names.client_service();
+        endpoint.host = format!("{service}.{}.svc:{port}", release.target.namespace);
+    }
+    Ok(endpoint)
+}
+
+/// Returns the port of the Service for AMQP without TLS.
+fn amqp_port(state: &ClusterState, container: &str) -> Option<u16> {
+    let broker = state.pod_spec()?.container(container)?;
+    let ports = state.client_ports();
+    let by_number = ports.iter().find(|port| broker.resolve_port(&port.target()) == "5672");
+    Some(by_number.or(ports.iter().find(|port| port.name == "amqp"))?.port)
 }
 
 /// Returns the endpoint of a cluster, which mqctl reaches through this pod.

@@ -15,10 +15,10 @@ use crate::commands::init::planner::Files;
 use crate::engine::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step};
 use crate::kube::annotations::Migration;
 use crate::kube::kubectl;
-use crate::kube::target::Target;
+use crate::kube::target::{Origin, Target};
 use crate::profile::Profile;
-use crate::profile::definitions::DefinitionsFile;
 use crate::profile::definitions::queue_types::QueueTypes;
+use crate::profile::definitions::{DefinitionsFile, ImportPurpose};
 use crate::profile::helm::chart_change::LayoutComparison;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::Queue;
@@ -58,6 +58,7 @@ pub struct MigrationInput<'a> {
     /// The properties that both charts must share if the new one is to use the existing volumes.
     pub layouts: &'a [LayoutComparison],
     pub queues: QueueChange,
+    pub purpose: ImportPurpose,
     /// Definitions that the new release lacks.
     pub missing: &'a [String],
     /// The file that the definitions of the old release are saved to.
@@ -71,6 +72,10 @@ impl MigrationInput<'_> {
     /// their user still exist.
     fn has_work_left(&self) -> bool {
         !self.old_inventory.is_unused() || has_shovels(self.old_inventory, self.new_inventory)
+    }
+
+    fn has_old_profile(&self) -> bool {
+        self.old.target.origin == Origin::Profile
     }
 
     fn check(&self, stage: TransferStage) -> Action {
@@ -155,7 +160,7 @@ fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
         file: input.backup.clone(),
         excluded_user: input.new.user.clone(),
         managed_users: Vec::new(),
-        with_auto_delete: true,
+        purpose: input.purpose,
         only: None,
         queue_types: input.queues.types,
     };
@@ -322,15 +327,20 @@ fn explanations(input: &MigrationInput<'_>) -> Vec<(&'static str, String)> {
         lines.push(("from outside", line));
     }
 
+    let restore =
+        if input.has_old_profile() { mqctl!["install", old] } else { mqctl!["start", old] };
     let rollback = format!(
-        "{old} runs until --retire and keeps its volumes ({}); moved messages are only in {new}",
-        mqctl!["install", old]
+        "{old} runs until --retire and keeps its volumes ({restore}); moved messages are only in {new}"
     );
     lines.push(("rollback", rollback));
     lines
 }
 
 fn why_side_by_side(input: &MigrationInput<'_>) -> String {
+    if !input.has_old_profile() {
+        return format!("{} has no profile, so mqctl does not reuse its volumes", input.old.name);
+    }
+
     let misfits: Vec<String> = input
         .layouts
         .iter()
@@ -360,17 +370,25 @@ pub struct RetirementCheck<'a> {
 }
 
 /// Plans the retirement of the old release: both releases are counted once more, then the old one
-/// is stopped and uninstalled. `deletion` is the plan for the latter.
+/// is stopped, and uninstalled if it has a profile. `deletion` is the plan for the latter.
 pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<'_>>) -> Plan {
     let summary = "retire; keeps volumes, Secret and profile".to_owned();
     let mut plan = Plan { command: "migrate", summary, ..deletion };
     let name = &profile.name;
-    plan.next_steps.truncate(1);
-    plan.next_steps.push(text![
-        name,
-        " is retired.   delete all data: ",
-        mqctl!["delete", name, "--purge"]
-    ]);
+    if let Some(live) = &profile.discovered {
+        "retire; deletes no object and no volume".clone_into(&mut plan.summary);
+        plan.next_steps.push(text![format!(
+            "{name} is retired.   {} still exists; remove it with the tool that installed it",
+            live.object()
+        )]);
+    } else {
+        plan.next_steps.truncate(1);
+        plan.next_steps.push(text![
+            name,
+            " is retired.   delete all data: ",
+            mqctl!["delete", name, "--purge"]
+        ]);
+    }
 
     let Some(RetirementCheck { transfer, old, new }) = check else { return plan };
     let mut first = vec![

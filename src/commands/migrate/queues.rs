@@ -50,7 +50,8 @@ pub(super) fn keep(context: &Context, old: &OldRelease<'_>, new: &Profile) -> Re
         }
     }
 
-    let has_own_default = mentions(&old.release.profile.values, "default_queue_type");
+    let has_own_default = mentions(&old.release.profile.values, "default_queue_type")
+        || old.live.as_ref().is_some_and(|live| live.defaults_to_quorum);
     let types = if new.chart == ChartRef::Builtin && !has_own_default {
         QueueTypes::KeepClassic
     } else {

@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use super::document::text_field;
 use super::queue_types::QueueTypes;
-use super::{DefinitionsDiff, DefinitionsDocument, LeftOut, diff, left_out};
+use super::{DefinitionsDiff, DefinitionsDocument, ImportPurpose, LeftOut, diff, left_out};
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
 use crate::system::input_file;
@@ -48,9 +48,7 @@ pub struct DefinitionsFile {
     /// The names in `users` of the profile. A backup may have old passwords for them, or lack
     /// mqctl's tag.
     pub managed_users: Vec<String>,
-    /// Whether durable auto-delete queues are imported. A migration moves their messages, so it
-    /// needs these queues.
-    pub with_auto_delete: bool,
+    pub purpose: ImportPurpose,
     /// The names of the entries to import. `None` imports all entries.
     pub only: Option<Arc<BTreeSet<String>>>,
     pub queue_types: QueueTypes,
@@ -141,7 +139,7 @@ impl DefinitionsFile {
             file,
             excluded_user: profile.credentials.username.clone(),
             managed_users: profile.users.iter().map(|user| user.name.clone()).collect(),
-            with_auto_delete: false,
+            purpose: ImportPurpose::File,
             only: None,
             queue_types: QueueTypes::AsExported,
         }
@@ -176,7 +174,7 @@ impl DefinitionsFile {
     }
 
     pub(crate) fn selected(&self, document: DefinitionsDocument) -> Definitions {
-        let mut content = Definitions::select(document, &self.excluded_user, self.with_auto_delete);
+        let mut content = Definitions::select(document, &self.excluded_user, self.purpose);
         content.managed_users.clone_from(&self.managed_users);
         content.set_queue_types(self.queue_types);
         if let Some(only) = &self.only {
@@ -226,11 +224,10 @@ impl Definitions {
     pub(crate) fn select(
         document: impl Into<DefinitionsDocument>,
         own_user: &str,
-        with_auto_delete: bool,
+        purpose: ImportPurpose,
     ) -> Self {
         let mut document = document.into();
-        let (left_out, left_out_names) =
-            left_out::leave_out(&mut document, own_user, with_auto_delete);
+        let (left_out, left_out_names) = left_out::leave_out(&mut document, own_user, purpose);
         document.update("vhosts", &remove_undefined_queue_type);
         restore_objects(&mut document);
         Self {

@@ -442,7 +442,11 @@ mod tests {
     }
 
     fn changes(desired: &Value, existing: &Value) -> Vec<String> {
-        let content = Definitions::select(desired.as_object().unwrap().clone(), "user", false);
+        let content = Definitions::select(
+            desired.as_object().unwrap().clone(),
+            "user",
+            crate::profile::definitions::ImportPurpose::File,
+        );
         let diff = DefinitionsDiff::for_restore(&content, &existing.into());
         diff.added.iter().chain(&diff.changed).map(Change::to_string).collect()
     }

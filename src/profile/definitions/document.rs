@@ -103,7 +103,7 @@ impl DefinitionsDocument {
         self.list(kind).len()
     }
 
-    pub(super) fn entries<'a>(&'a self, kind: &str) -> impl Iterator<Item = Value> + use<'a> {
+    pub(crate) fn entries<'a>(&'a self, kind: &str) -> impl Iterator<Item = Value> + use<'a> {
         self.list(kind).iter().map(|entry| entry.parse(&self.text))
     }
 

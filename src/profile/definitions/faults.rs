@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::document::text_field;
 use super::known::{self, Support};
-use super::left_out::{ImportFilter, Reason, is_built_in};
+use super::left_out::{ImportFilter, ImportPurpose, Reason, is_built_in};
 use super::{DefinitionsDocument, KINDS, users};
 use crate::chart::ChartRef;
 use crate::profile::Profile;
@@ -67,7 +67,7 @@ pub(super) fn find(
         vec![Value::Object(profile.values.clone()).to_string()]
     };
 
-    let filter = ImportFilter::new(content, own_user, false);
+    let filter = ImportFilter::new(content, own_user, ImportPurpose::File);
     let mut checker = Checker {
         content,
         own_user,

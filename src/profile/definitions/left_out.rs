@@ -13,6 +13,22 @@ use crate::rabbitmq::{shovels, well_known_passwords};
 
 const GUEST: &str = "guest";
 
+/// Why definitions are imported. A migration needs more of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ImportPurpose {
+    File,
+    /// Keeps durable auto-delete queues, because their messages move too.
+    Migration,
+    /// Also keeps `guest` with a well-known password, because applications may log in with it.
+    MigrationWithGuest,
+}
+
+impl ImportPurpose {
+    pub(super) fn is_migration(self) -> bool {
+        self != Self::File
+    }
+}
+
 /// Components of runtime parameters in which a broker stores its own state.
 /// Source: `rabbit_definitions:is_internal_runtime_parameter`.
 const INTERNAL: [&str; 2] = ["exchange-delete-in-progress", "imported_definition_hash_value"];
@@ -91,16 +107,17 @@ pub(super) struct ImportFilter<'a> {
 }
 
 impl<'a> ImportFilter<'a> {
-    /// `keeps_auto_delete` must be set if mqctl moves the messages of durable queues after the
-    /// import.
     pub(super) fn new(
         content: &DefinitionsDocument,
         own_user: &'a str,
-        keeps_auto_delete: bool,
+        purpose: ImportPurpose,
     ) -> Self {
-        let has_open_guest = content.entries("users").any(|user| {
-            user["name"] == GUEST && well_known_passwords::known(&user, content.version()).is_some()
-        });
+        let keeps_auto_delete = purpose.is_migration();
+        let has_open_guest = purpose != ImportPurpose::MigrationWithGuest
+            && content.entries("users").any(|user| {
+                user["name"] == GUEST
+                    && well_known_passwords::known(&user, content.version()).is_some()
+            });
 
         let mut queues = HashSet::new();
         let mut exchanges = HashSet::new();
@@ -203,9 +220,9 @@ fn is_temporary(queue: &Value, keeps_auto_delete: bool) -> bool {
 pub(super) fn leave_out(
     content: &mut DefinitionsDocument,
     own_user: &str,
-    keeps_auto_delete: bool,
+    purpose: ImportPurpose,
 ) -> (LeftOut, BTreeSet<String>) {
-    let filter = ImportFilter::new(content, own_user, keeps_auto_delete);
+    let filter = ImportFilter::new(content, own_user, purpose);
 
     let mut left_out = LeftOut::default();
     let mut names = BTreeSet::new();

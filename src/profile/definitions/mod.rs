@@ -7,7 +7,7 @@ pub use check::CheckedDefinitions;
 pub use content::{Definitions, DefinitionsFile, Import};
 pub use diff::DefinitionsDiff;
 pub use document::DefinitionsDocument;
-pub use left_out::LeftOut;
+pub use left_out::{ImportPurpose, LeftOut};
 
 mod access;
 pub(crate) mod changes;
@@ -55,7 +55,7 @@ mod tests {
             "policies": [{"name": "all", "vhost": "/"}, {"name": "some", "vhost": "/"}],
             "queues": [{"name": "orders", "vhost": "/", "type": "quorum"}],
         });
-        let desired = Definitions::select(&desired, "user", false);
+        let desired = Definitions::select(&desired, "user", ImportPurpose::File);
         assert_eq!(desired.summary(), "1 user, 2 policies, 1 exchange, 1 queue");
 
         let existing = json!({

@@ -90,7 +90,7 @@ impl DefinitionsFile {
             &why
         };
 
-        let place = if self.with_auto_delete { "on the old brokers" } else { "in the file" };
+        let place = if self.purpose.is_migration() { "on the old brokers" } else { "in the file" };
         let entry = entry.map_or_else(String::new, |entry| format!("{entry} of "));
         let message = format!("RabbitMQ refuses to import {entry}`{file}`: {why}");
         Failure::new(ErrorKind::Failed, one_line(&message))
@@ -175,7 +175,7 @@ mod tests {
             file,
             excluded_user: String::new(),
             managed_users: Vec::new(),
-            with_auto_delete: false,
+            purpose: crate::profile::definitions::ImportPurpose::File,
             only: None,
             queue_types: QueueTypes::AsExported,
         };

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::diff::{self, has_same_properties};
 use super::document::text_field;
-use super::left_out::{ImportFilter, Reason, is_built_in, qualified_name};
+use super::left_out::{ImportFilter, ImportPurpose, Reason, is_built_in, qualified_name};
 use super::{Definitions, DefinitionsDocument, KINDS, Kind};
 use crate::profile::Profile;
 use crate::rabbitmq::definitions::Identity;
@@ -137,7 +137,7 @@ impl<'a> Protected<'a> {
                 .map(|entry| qualified_name(&entry, "name"))
                 .collect()
         });
-        let filter = ImportFilter::new(exported, own_user, false);
+        let filter = ImportFilter::new(exported, own_user, ImportPurpose::File);
         Self { filter, users, vhosts, queues, exchanges }
     }
 

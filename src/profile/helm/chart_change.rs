@@ -151,10 +151,14 @@ pub fn community_plugins(active: &[String]) -> Vec<&str> {
         .collect()
 }
 
-/// Whether both profiles run the same image, and no value downloads or mounts plugins.
+/// Whether both profiles run the same image, and no value downloads or mounts plugins. Without a
+/// profile, the values are unknown.
 pub fn keeps_community_plugins(old: &Profile, new: &Profile) -> bool {
     let values = Value::Object(old.values.clone()).to_string();
-    old.image == new.image && !values.contains(".ez") && !values.contains("/plugins")
+    old.discovered.is_none()
+        && old.image == new.image
+        && !values.contains(".ez")
+        && !values.contains("/plugins")
 }
 
 #[cfg(test)]

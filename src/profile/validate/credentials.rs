@@ -180,7 +180,7 @@ impl SecretKey {
 
 /// Accepts fewer names than RabbitMQ: only those that need no quoting in rabbitmq.conf, URLs and
 /// shells.
-pub(super) fn check_username(name: &str) -> Result<(), &'static str> {
+pub(crate) fn check_username(name: &str) -> Result<(), &'static str> {
     let is_plain = name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.len() <= 64
         && name.chars().all(is_name_char);

@@ -14,7 +14,7 @@ use raw::{RawProfile, RawStorage};
 use settings::ProfileSettings;
 
 pub(crate) mod chart;
-mod credentials;
+pub(crate) mod credentials;
 mod custom_chart;
 mod expose;
 mod image;

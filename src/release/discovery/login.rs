@@ -85,7 +85,11 @@ pub(crate) fn read(pod: &PodSpec, container: &str, objects: &[Value]) -> Login {
 }
 
 /// The environment of a container. A variable `NAME_FILE` gives `NAME` the content of its file.
-fn variables(pod: &PodSpec, container: &Container, objects: &[Value]) -> BTreeMap<String, Secret> {
+pub(crate) fn variables(
+    pod: &PodSpec,
+    container: &Container,
+    objects: &[Value],
+) -> BTreeMap<String, Secret> {
     let mut variables = BTreeMap::new();
     for from in &container.env_from {
         for (kind, source) in either(from.secret_ref.as_ref(), from.config_map_ref.as_ref()) {
@@ -131,7 +135,7 @@ fn mounted_file(
 }
 
 /// The lines `KEY = VALUE` of all files that end with `.conf`.
-fn settings_in_files(pod: &PodSpec, objects: &[Value]) -> BTreeMap<String, Secret> {
+pub(crate) fn settings_in_files(pod: &PodSpec, objects: &[Value]) -> BTreeMap<String, Secret> {
     let files = pod
         .volumes
         .iter()

@@ -76,6 +76,12 @@ impl ClusterState {
         }
     }
 
+    /// Without a profile, `migrate --retire` stops a release, and `delete` cannot finish that.
+    fn retires_by_a_stop(&self) -> bool {
+        let is_stopped = self.stateful_set.as_ref().is_some_and(|set| set.stopped.is_some());
+        self.migration().is_some() && (is_stopped || !self.secret_annotations.exists)
+    }
+
     /// The StatefulSet that an upgrade has saved and deleted, if Helm has not created the new one.
     pub(crate) fn awaits_stateful_set(&self) -> Option<Value> {
         if self.stateful_set.is_some() || self.release.is_none() {
@@ -122,6 +128,9 @@ impl Unfinished {
             OperationKind::Migrate => ("the migration", mqctl!["migrate", name], unlock),
             OperationKind::Stop => ("a stop", mqctl!["stop", name], Some(mqctl!["start", name])),
             OperationKind::Start => ("a start", mqctl!["start", name], Some(mqctl!["stop", name])),
+            OperationKind::Delete if state.retires_by_a_stop() => {
+                ("the retirement", mqctl!["migrate", name, "--retire"], unlock)
+            }
             OperationKind::Delete => {
                 ("the deletion", mqctl!["delete", name], Some(mqctl!["install", name]))
             }

@@ -3,9 +3,13 @@
 pub(crate) mod load;
 mod other_charts;
 pub(crate) mod to_builtin;
+mod without_profile;
 
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [to_builtin::tests(), other_charts::tests()].into_iter().flatten().collect()
+    [to_builtin::tests(), other_charts::tests(), without_profile::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }

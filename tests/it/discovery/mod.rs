@@ -10,7 +10,7 @@ use crate::{doctor, recover};
 mod gitops;
 mod login;
 
-fn change(world: &World, file: &str, edit: impl FnOnce(&mut Value)) {
+pub fn change(world: &World, file: &str, edit: impl FnOnce(&mut Value)) {
     let text = std::fs::read(world.path(&format!("cluster/{file}"))).unwrap();
     let mut object = serde_json::from_slice(&text).unwrap();
     edit(&mut object);
@@ -18,7 +18,7 @@ fn change(world: &World, file: &str, edit: impl FnOnce(&mut Value)) {
 }
 
 /// Turns the release into one from manifests, and takes profiles and Helm from the computer.
-fn without_mqctl(world: World) -> World {
+pub fn without_mqctl(world: World) -> World {
     change(&world, "statefulset.prodmq", |set| {
         set["metadata"]["namespace"] = json!("rabbitmq");
         set["spec"]["serviceName"] = json!("prodmq-headless");

@@ -4,6 +4,7 @@ mod queues;
 mod rejected;
 mod resume;
 mod settings;
+mod without_profile;
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};

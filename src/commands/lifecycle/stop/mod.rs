@@ -5,7 +5,7 @@ use clap::Args;
 
 use crate::commands::deploy::steps::pending_release;
 use crate::context::Context;
-use crate::engine::lease;
+use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
 use crate::release::discovery;
@@ -43,13 +43,16 @@ pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
     let state = read_all_objects(context, &release)?;
 
+    context.run_plan(&plan(context, &release, &state)?, &mut SecretStore::default())
+}
+
+pub(crate) fn plan(context: &Context, release: &Release, state: &ClusterState) -> Result<Plan> {
     let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let input = StopInput { release: &release, state: &state, timeout };
+    let input = StopInput { release, state, timeout };
     let now = context.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     let plan = planner::stop(&input, context.user(), now)?;
-    require_permissions_for(plan.ops(), &state, &release.target)?;
-
-    context.run_plan(&plan, &mut SecretStore::default())
+    require_permissions_for(plan.ops(), state, &release.target)?;
+    Ok(plan)
 }
 
 /// Reads all objects of the release as soon as no other mqctl process changes it. Refuses if Helm

@@ -1,0 +1,109 @@
+//! Migrations from a release that has no profile, and within the built-in chart.
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use super::{MOVE, RETIRE, said, to_be_left, without_secrets};
+use crate::discovery::{change, without_mqctl};
+use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
+use crate::harness::world::World;
+
+fn written_by_hand() -> World {
+    let world = without_mqctl(World::installed());
+    world.program("helm");
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, PASSWORD));
+    change(&world, "statefulset.prodmq", |set| {
+        set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+        let broker = &mut set["spec"]["template"]["spec"]["containers"][1];
+        broker["image"] = json!("rabbitmq:4");
+        broker["resources"] = json!({"limits": {"memory": "3Gi"}});
+    });
+    to_be_left(&world);
+    world
+}
+
+fn read(world: &World, file: &str) -> String {
+    std::fs::read_to_string(world.path(&format!("work/profiles/{file}"))).unwrap()
+}
+
+#[test]
+fn takes_the_settings_and_the_password_from_the_cluster() {
+    let world = written_by_hand();
+    let plan = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]);
+    assert_snapshot!(said(&plan.assert_exit(0)), @"");
+
+    without_secrets(&world.run(&MOVE).assert_exit(0));
+    let secrets = read(&world, "prodmq-next.secrets.yaml");
+    assert!(secrets.contains(COOKIE) && secrets.contains(PASSWORD));
+    world.run(&["migrate", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn stops_a_wrapper_release_and_uninstalls_nothing() {
+    let world = written_by_hand();
+    change(&world, "statefulset.prodmq", |set| {
+        set["metadata"]["annotations"]["meta.helm.sh/release-name"] = json!("prodmq");
+    });
+    world.run(&RETIRE).assert_exit(78).assert_unchanged();
+    world.run(&MOVE).assert_exit(0);
+
+    world.run_killed("kill/after", "kubectl * --replicas 1", &RETIRE);
+    let status = world.run(&["status", "prodmq"]).output();
+    assert!(status.contains("mqctl migrate prodmq --retire"), "{status}");
+
+    let run = world.run(&RETIRE).assert_exit(0);
+    assert!(!run.calls.iter().any(|call| call.fits("helm uninstall*")), "{run}");
+    assert_snapshot!(run.stdout, @"");
+}
+
+#[test]
+fn keeps_guest_only_if_applications_can_log_in_with_it() {
+    for open_users in [vec!["guest"], vec![]] {
+        let world = written_by_hand();
+        change(&world, "statefulset.prodmq", |set| {
+            set["spec"]["template"]["spec"]["containers"][1]["env"] = json!([]);
+        });
+        change(&world, "definitions.json", |definitions| {
+            definitions["users"] = json!([{"name": "guest", "password": "guest"}]);
+        });
+        world.object("runs-with", &json!({"erlang-cookie": base64(COOKIE)}));
+        world.object("open-users", &json!(open_users));
+
+        let run = world.run(&MOVE).assert_exit(0);
+        let import = run.calls.iter().find(|call| call.fits("*definitions:import")).unwrap();
+        assert_eq!(import.input().to_string().contains("guest"), !open_users.is_empty());
+        assert!(read(&world, "prodmq-next.yaml").contains("username: mqctl-admin"));
+    }
+}
+
+#[test]
+fn refuses_to_replace_the_password_of_an_application() {
+    let world = written_by_hand();
+    std::fs::create_dir(world.path("work/profiles")).unwrap();
+    let fields = "plugins: [rabbitmq_shovel]\ncredentials: {username: shop}";
+    world.profile("prodmq-next", &format!("format: 1\nnamespace: rabbitmq\n{fields}\n"));
+
+    let run = world.run(&MOVE).assert_exit(78);
+    assert!(run.stderr.contains("user `shop` of `prodmq` would get another password"), "{run}");
+}
+
+#[test]
+fn refuses_if_the_old_service_would_select_the_new_pods() {
+    let world = written_by_hand();
+    change(&world, "service.prodmq", |service| {
+        service["spec"]["selector"] = json!({"app.kubernetes.io/name": "rabbitmq"});
+    });
+    assert_snapshot!(world.run(&MOVE).assert_exit(78).stderr, @"");
+}
+
+#[test]
+fn converts_queues_within_the_builtin_chart() {
+    let world = World::installed();
+    to_be_left(&world);
+    assert_snapshot!(world.run(&MOVE).assert_exit(64).stderr, @"");
+
+    let options = ["--as", "prodmq-next", "--queues", "quorum", "--dry-run"];
+    let plan = world.run(&[&MOVE[..4], &options].concat()).assert_exit(0);
+    assert!(plan.stdout.contains("1 queue converted from classic to quorum"), "{plan}");
+    world.run(&[&MOVE[..], &options[..2]].concat()).assert_exit(0);
+}
