@@ -1,6 +1,7 @@
 //! The new release of a migration: its profile, which exists or is drafted from the old one, and
 //! its secrets.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
@@ -68,7 +69,7 @@ impl NewRelease {
         if args.only_changes_chart() && old.state.migration().is_none() {
             require_another_chart(old_profile, &first_draft)?;
         }
-        require_own_service(old, &first_draft)?;
+        require_own_selectors(old, &first_draft)?;
 
         if let Some(existing) = load_existing(context, old_profile, &name)? {
             require_same_place(&existing, &first_draft)?;
@@ -359,30 +360,37 @@ fn require_own_pods(old: &Profile, new: &Profile) -> Result<()> {
     Ok(())
 }
 
-/// Refuses an old Service whose selector also matches the new pods. Clients and shovels would then
-/// reach either cluster.
-fn require_own_service(old: &OldRelease<'_>, new: &Profile) -> Result<()> {
-    let Some(service) = old.live.as_ref().and(old.state.client_service.as_ref()) else {
-        return Ok(());
-    };
-    let selector = &service.spec.selector;
+/// Refuses selectors of the old release that also match the new pods. Clients, shovels and mqctl
+/// would then reach either cluster.
+fn require_own_selectors(old: &OldRelease<'_>, new: &Profile) -> Result<(), Failure> {
+    let Release { profile, target, .. } = old.release;
+    let Some(set) = old.live.as_ref().and(old.state.stateful_set_spec()) else { return Ok(()) };
     let labels = new.pod_labels();
-    if selector.is_empty() || selector.iter().any(|(key, value)| labels[key] != value.as_str()) {
-        return Ok(());
+    let matches_new_pods = |selector: &BTreeMap<String, String>| {
+        !selector.is_empty() && selector.iter().all(|(key, value)| labels[key] == value.as_str())
+    };
+
+    if matches_new_pods(&set.selector.match_labels) {
+        let message = format!(
+            "the selector of `{}` would also match the pods of `{}`",
+            profile.name, new.name
+        );
+        let chart = if new.uses_operator() { "builtin" } else { "operator" };
+        let other = mqctl!["migrate", profile.name, "--to-chart", chart, "--as", new.name];
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint(other.comment("its pods have other labels")));
     }
 
-    let name = &service.metadata.name;
-    let message = format!("Service `{name}` would also send clients to the pods of `{}`", new.name);
-    let one_pod = format!("statefulset.kubernetes.io/pod-name={}", old.endpoint.pod);
-    let narrow = old.release.target.kubectl(&["set", "selector", "service", name, &one_pod]);
-    let is_for_peers =
-        old.release.profile.replicas > 1 && name == old.release.names.headless_service();
-    let hint = if is_for_peers {
-        "add a label that only the old pods have to its selector".into()
-    } else {
-        narrow.comment("sends new connections to this broker only")
-    };
-    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
+    if let Some(service) = &old.state.client_service
+        && matches_new_pods(&service.spec.selector)
+    {
+        let name = &service.metadata.name;
+        let message =
+            format!("Service `{name}` would also send clients to the pods of `{}`", new.name);
+        let narrow = target.kubectl(&["set", "selector", "service", name, &target.broker_selector]);
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(narrow));
+    }
+    Ok(())
 }
 
 fn serves_tls(profile: &Profile) -> bool {

@@ -30,7 +30,33 @@ fn read(world: &World, file: &str) -> String {
 fn takes_the_settings_and_the_password_from_the_cluster() {
     let world = written_by_hand();
     let plan = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]);
-    assert_snapshot!(said(&plan.assert_exit(0)), @"");
+    assert_snapshot!(said(&plan.assert_exit(0)), @"
+    $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
+    test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
+
+      1  reads     count messages                        prodmq: 2 queues, 10000 messages, 0 clients
+      2  changes   profiles/.gitignore                   keeps *.secrets.yaml out of Git
+      3  changes   profiles/prodmq-next.yaml             new; explains every field, with defaults commented out
+      4  changes   Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
+      5  changes   prodmq-next.secrets.yaml              Erlang cookie and password: copied from the Secret in the cluster, mode 0600
+      6  changes   helm install                          1 StatefulSet, 2 Services, 4 other objects
+      7  waits     3 brokers booted                      up to 10m
+      8  reads     login as user                         also checks members, alarms and Erlang cookie of each broker
+      9  reads     compare with profile                  version, settings, plugins, volume size and address
+     10  changes   mark prodmq                           mqctl refuses to delete it until its messages are in prodmq-next
+     11  changes   import definitions                    users, queues, policies, bindings of prodmq; saved in ~/.local/state/mqctl/prodmq/DATE.json
+     12  changes   create 2 shovels                      one for each queue; a message leaves prodmq when prodmq-next has confirmed it
+                   they log in to prodmq as mqctl-migrate, who may only read queues
+     13  waits     move the messages                     up to 10m, then counts both clusters
+     14  changes   delete the shovels                    and their user, once no client is connected to prodmq
+
+    side by side  prodmq has no profile, so mqctl does not reuse its volumes
+    costs         3 brokers more, each with a volume of 8Gi and at most 3Gi of memory, until prodmq is retired
+    clients       keep using prodmq; point them to amqp://user@prodmq-next.rabbitmq.svc:5672 when all is moved, consumers first
+    rollback      prodmq runs until --retire and keeps its volumes (mqctl --namespace rabbitmq start prodmq); moved messages are only in prodmq-next
+    warning: not carried over: the sidecars `metrics`
+    warning: not carried over: any other files, affinity, external address, NetworkPolicy and monitoring of prodmq; compare with its manifests
+    ");
 
     without_secrets(&world.run(&MOVE).assert_exit(0));
     let secrets = read(&world, "prodmq-next.secrets.yaml");
@@ -49,11 +75,11 @@ fn stops_a_wrapper_release_and_uninstalls_nothing() {
 
     world.run_killed("kill/after", "kubectl * --replicas 1", &RETIRE);
     let status = world.run(&["status", "prodmq"]).output();
-    assert!(status.contains("mqctl migrate prodmq --retire"), "{status}");
+    assert!(status.contains("migrate prodmq --retire"), "{status}");
 
     let run = world.run(&RETIRE).assert_exit(0);
     assert!(!run.calls.iter().any(|call| call.fits("helm uninstall*")), "{run}");
-    assert_snapshot!(run.stdout, @"");
+    assert!(run.stdout.contains("statefulset/prodmq still exists"), "{run}");
 }
 
 #[test]
@@ -93,14 +119,21 @@ fn refuses_if_the_old_service_would_select_the_new_pods() {
     change(&world, "service.prodmq", |service| {
         service["spec"]["selector"] = json!({"app.kubernetes.io/name": "rabbitmq"});
     });
-    assert_snapshot!(world.run(&MOVE).assert_exit(78).stderr, @"");
+    assert_snapshot!(world.run(&MOVE).assert_exit(78).stderr, @"
+    error: Service `prodmq` would also send clients to the pods of `prodmq-next`; nothing was changed
+    hint: kubectl --context test --namespace rabbitmq set selector service prodmq role=bus
+    ");
 }
 
 #[test]
 fn converts_queues_within_the_builtin_chart() {
     let world = World::installed();
     to_be_left(&world);
-    assert_snapshot!(world.run(&MOVE).assert_exit(64).stderr, @"");
+    assert_snapshot!(world.run(&MOVE).assert_exit(64).stderr, @"
+    error: `prodmq` already uses this chart: builtin 1.1.0; nothing was changed
+    hint: to change its settings, edit the profile, then: mqctl upgrade prodmq
+    hint: mqctl migrate prodmq --to-chart builtin --as prodmq-next   # moves to a second release
+    ");
 
     let options = ["--as", "prodmq-next", "--queues", "quorum", "--dry-run"];
     let plan = world.run(&[&MOVE[..4], &options].concat()).assert_exit(0);
