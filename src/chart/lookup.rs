@@ -205,8 +205,11 @@ fn helm_error(request: &ChartRequest, reply: &CommandOutput) -> LookupError {
                 .comment("if the registry requires a login")
         }
         Some(repository) if message.contains(&format!("repo {repository} not found")) => {
-            Command::new(["helm", "repo", "add", repository, "URL"])
-                .comment("the URL is in the chart's documentation")
+            let add = Command::new(["helm", "repo", "add", repository]);
+            match ChartFamily::from_name(repository).and_then(ChartFamily::repository_url) {
+                Some(url) => add.args([url]).comment("then the same command again"),
+                None => add.args(["URL"]).comment("the URL is in the chart's documentation"),
+            }
         }
         Some(repository) => Command::new(["helm", "repo", "update", repository])
             .unquoted("&&")

@@ -123,7 +123,7 @@ impl Context {
             .map(PathBuf::from)
             .or_else(|| Some(self.home.as_ref()?.join(".config")));
         SearchPath {
-            working: PathBuf::from("profiles"),
+            working: profile::nearest_folder(self.home.as_deref()),
             named: variable("MQCTL_PROFILES").map(PathBuf::from),
             user: config.map(|config| config.join("mqctl/profiles")),
         }

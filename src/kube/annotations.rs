@@ -71,3 +71,6 @@ mod tests {
         assert_eq!(Migration::read("a\nb").to, r"a\nb");
     }
 }
+
+/// The annotation of mqctl's Secret with the profile of the last change, in base64.
+pub const PROFILE: &str = "mqctl/profile";

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::errors::Diagnostics;
 use super::validate::placeholders;
 use super::validate::raw::RawProfile;
-use super::{ChartLookupFn, InvalidProfile, LoadError, Profile, validate};
+use super::{ChartLookupFn, InvalidProfile, LoadError, Profile, ProfileText, validate};
 use crate::chart::{ChartRequest, LookupError};
 use crate::system::yaml;
 
@@ -43,7 +43,9 @@ pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<P
 
     // A failed lookup is reported only if the profile itself has no mistake.
     match (profile, errors.chart_error.take()) {
-        (Some(profile), None) if errors.is_empty() => Ok(profile),
+        (Some(profile), None) if errors.is_empty() => {
+            Ok(Profile { text: ProfileText(text.to_owned()), ..profile })
+        }
         (_, Some(error)) if errors.is_empty() => Err(LoadError::ChartLookup(error)),
         (profile, _) => {
             let warnings = profile.map(|profile| profile.warnings).unwrap_or_default();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde_json::{Map, Value};
 
+use super::ProfileText;
 use super::discovered::Discovered;
 use super::exposure::Exposure;
 use super::shortcuts::Shortcut;
@@ -26,6 +27,7 @@ pub struct Profile {
     /// The file name without its extension. Commands take it as NAME.
     pub name: String,
     pub path: PathBuf,
+    pub text: ProfileText,
     /// Default: `name`.
     pub release: ReleaseName,
     pub namespace: DnsLabel,

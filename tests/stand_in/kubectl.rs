@@ -250,7 +250,13 @@ fn annotate(cluster: &Cluster, words: &[&str]) -> Reply {
 
 fn patch(cluster: &Cluster, call: &Call, kind: &str, names: &[&str]) -> Reply {
     let patch: Value = serde_json::from_str(call.value_of("--patch").unwrap_or("null")).unwrap();
+    let input: Value = serde_json::from_str(&call.stdin).unwrap_or_default();
     for name in names.iter().take_while(|word| !word.starts_with('-')) {
+        if let Some(record) = input["metadata"]["annotations"]["mqctl/profile"].as_str() {
+            cluster.change(&format!("{kind}.{name}"), |object| {
+                object.metadata.annotations.insert("mqctl/profile".to_owned(), record.to_owned());
+            });
+        }
         for field in ["publishNotReadyAddresses", "resources"] {
             if let Some(value) = patch["spec"].get(field) {
                 cluster

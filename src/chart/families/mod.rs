@@ -75,6 +75,29 @@ impl ChartFamily {
         })
     }
 
+    /// Returns the `chart.ref` under which this version of the family's chart is published.
+    pub(crate) fn public_reference(self, version: &str) -> &'static str {
+        // Bitnami's registry begins in the middle of version 11.
+        let is_old = Version::parse(version).is_some_and(|it| it < Version::first_of(12));
+        match self {
+            Self::Stable => "stable/rabbitmq",
+            Self::Bitnami if is_old => "bitnami/rabbitmq",
+            Self::Bitnami => "oci://registry-1.docker.io/bitnamicharts/rabbitmq",
+            Self::CloudPirates => "oci://registry-1.docker.io/cloudpirates/rabbitmq",
+            Self::Groundhog2k => "groundhog2k/rabbitmq",
+        }
+    }
+
+    /// Returns the URL of the Helm repository that has the name of the family.
+    pub(crate) fn repository_url(self) -> Option<&'static str> {
+        match self {
+            Self::Stable => Some("https://charts.helm.sh/stable"),
+            Self::Bitnami => Some("https://charts.bitnami.com/bitnami"),
+            Self::CloudPirates => None,
+            Self::Groundhog2k => Some("https://groundhog2k.github.io/helm-charts"),
+        }
+    }
+
     /// Detects the family from the values of a release, if the chart itself is not available.
     pub(crate) fn detect_from_values(values: &Value) -> Option<Self> {
         Self::detect_from_chart(&Value::Null, values)

@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 
 use crate::chart::SecretField;
 use crate::engine::{Step, StepId};
+use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
-use crate::profile::Release;
+use crate::profile::{Release, record};
 use crate::release::state::{ClusterState, IMAGE_TAG, ROTATING_ANNOTATION};
 use crate::system::process::StdinPart;
 use crate::system::secret::{KEYS, SecretKind};
@@ -21,6 +22,8 @@ pub(crate) struct CredentialsSecret<'a> {
     pub(crate) release: &'a Release,
     /// The tag of the image that the volumes belong to.
     pub(crate) tag: &'a str,
+    /// The recorded profile, if it stays. Otherwise the Secret records that of `release`.
+    pub(crate) recorded: Option<&'a str>,
     /// The new secret of an unfinished rotation, which is stored beside the current one.
     pub(crate) next: Option<SecretKind>,
     /// If set, pods that start from now on get the new secret. The list contains the UIDs of the
@@ -29,10 +32,12 @@ pub(crate) struct CredentialsSecret<'a> {
 }
 
 impl<'a> CredentialsSecret<'a> {
-    /// Returns the Secret without a rotation. It keeps the image tag that the cluster has.
+    /// Returns the Secret without a rotation. It keeps the recorded image tag and profile.
     pub(crate) fn new(release: &'a Release, state: &'a ClusterState) -> Self {
         let tag = state.image_tag().unwrap_or(&release.profile.image.tag);
-        Self { release, tag, next: None, ahead: None }
+        // A take-over applies no profile. Its record is empty until the first upgrade.
+        let recorded = Some(state.secret_annotations.profile.as_deref().unwrap_or_default());
+        Self { release, tag, recorded, next: None, ahead: None }
     }
 
     pub(crate) fn write(&self, detail: impl Into<String>) -> Step {
@@ -48,11 +53,12 @@ impl<'a> CredentialsSecret<'a> {
     pub(crate) fn manifest(&self) -> Vec<StdinPart> {
         let Release { profile, target, names } = self.release;
 
+        let recorded = self.recorded.map_or_else(|| record::encode(profile), str::to_owned);
         let mut metadata = json!({
             "name": names.secret,
             "namespace": target.namespace,
             "labels": target.own_labels(),
-            "annotations": {IMAGE_TAG: self.tag},
+            "annotations": {IMAGE_TAG: self.tag, PROFILE: recorded},
         });
         if let Some(pods) = self.ahead {
             metadata["annotations"][ROTATING_ANNOTATION] = pods.join(",").into();

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::release_change::ReleaseChange;
 use super::steps::{
-    default_queue_type, distribution, pending_release, protection, reconfigure,
+    default_queue_type, distribution, pending_release, protection, reconfigure, record_profile,
     recreate_statefulset, replaced_secrets, secret_values, store_credentials, upgrade, users,
 };
 use super::{notes, object_changes, preconditions, rollout, upgrade_path};
@@ -86,6 +86,13 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
     steps.extend(recreate_statefulset::enlarge_older_claims(change));
     steps.extend(expose_input.as_ref().and_then(expose::planner::reach));
+
+    // The record comes first: after an interruption, the next run may have nothing left to change.
+    if steps.iter().any(|step| step.impact != Impact::ReadOnly)
+        && let Some(record) = record_profile::update(release, state)
+    {
+        steps.insert(0, record);
+    }
 
     Ok(Plan { notes: notes::notes(change, runs_helm), ..plan(change, steps) })
 }

@@ -91,5 +91,5 @@ fn with_replicas(
         return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
     };
 
-    Ok((Profile { replicas, warnings: edited.warnings, ..profile }, Some(text)))
+    Ok((Profile { replicas, text: edited.text, warnings: edited.warnings, ..profile }, Some(text)))
 }

@@ -141,6 +141,7 @@ fn set_tag(context: &Context, profile: &mut Profile, tag: &str) -> Result<Option
         return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
     };
 
+    profile.text = edited.text;
     profile.image = edited.image;
     profile.has_version = edited.has_version;
     profile.warnings = edited.warnings;

@@ -24,6 +24,7 @@ use crate::text::mqctl;
 use install_options::InstallOptions;
 use planner::{Files, InitInput};
 
+mod existing_release;
 pub mod install_options;
 pub mod planner;
 mod questions;
@@ -39,7 +40,10 @@ pub mod take_over;
 /// mqctl shows the difference before it replaces an existing profile. With --yes or without a
 /// terminal, it exits with 64 unless you pass --force. Existing secrets are kept.
 ///
-/// --from-release creates the profile from a release that was installed without mqctl. The chart,
+/// If a release NAME exists, mqctl takes it over. Without --namespace, it searches all namespaces.
+/// If mqctl has installed the release, it restores the profile from its record in the cluster.
+///
+/// For a release that was installed with Helm alone, mqctl creates a new profile. The chart,
 /// values, size and user are those of the release. The running brokers confirm the credentials,
 /// which mqctl saves in the secrets file and in a Secret. If a secrets file with other credentials
 /// exists, mqctl keeps a copy of it. Other secrets in the values move to the secrets file and to a
@@ -79,7 +83,7 @@ pub struct InitArgs {
     /// Restrict the profile to this kube context (default: any)
     #[arg(long, value_name = "CONTEXT", help_heading = "Profile")]
     pub kube_context: Option<String>,
-    /// Create the profile from this release, installed without mqctl
+    /// Create the profile from this release (default: NAME, if it exists)
     #[arg(
         long,
         value_name = "RELEASE",
@@ -96,8 +100,8 @@ pub struct InitArgs {
     pub from_release: Option<String>,
     /// Use this chart, such as operator (default: builtin)
     ///
-    /// With --from-release, name the chart that installed the release, in the same version: a
-    /// directory, .tgz or REPO/CHART. Without a terminal, --from-release needs it.
+    /// For an existing release, name the chart that installed it, in the same version: a
+    /// directory, .tgz or REPO/CHART. mqctl knows where the public charts are.
     #[arg(long, value_name = "CHART", help_heading = "Release")]
     pub chart: Option<String>,
     /// Write the files but do not create the namespace
@@ -108,25 +112,49 @@ pub struct InitArgs {
     pub force: bool,
 }
 
+impl InitArgs {
+    /// Whether a flag is set that a take-over cannot follow.
+    fn describes_new_release(&self) -> bool {
+        let texts = [&self.storage_class, &self.size, &self.image_repository, &self.image_tag];
+        self.files_only || self.replicas.is_some() || texts.into_iter().any(Option::is_some)
+    }
+}
+
 pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     let path = profile_path(args, context)?;
+    let given = answers_from_flags(args, context, &path)?;
     if let Some(release) = &args.from_release {
-        return take_over::run(args, release, &path, context);
+        return take_over::run(args, release, given, &path, context);
     }
 
     // The kube context decides which cluster mqctl reads, and the other questions offer its
     // namespaces and StorageClasses.
-    let answers = answers_from_flags(args, context, &path)?;
-    let answers = questions::ask_context(answers, context)?;
-    let target = context.target(&draft(&answers, &path)?.profile)?;
+    let given = questions::ask_context(given, context)?;
+    let from_flags = draft(&given, &path)?;
+    let target = context.target(&from_flags.profile)?;
     let mut options = install_options::fetch(&context.tools, &target);
-    context.stop_if_interrupted()?;
-    let answers = questions::ask_settings(answers, &mut options, context.may_ask())?;
 
+    // The command that has written a profile can be repeated after the installation.
+    let may_take_over = options.is_reachable
+        && (!args.describes_new_release()
+            || existing::compare(&from_flags)? == ExistingFile::Missing);
+    if may_take_over && let Some(found) = existing_release::find(args, &target, context)? {
+        return existing_release::take_over(args, &found, given, &path, context);
+    }
+    context.stop_if_interrupted()?;
+
+    let answers = with_embedded_chart(given.clone(), args)?;
+    let answers = questions::ask_settings(answers, &mut options, context.may_ask())?;
     let first_draft = draft(&answers, &path)?;
     let target = Target { namespace: first_draft.profile.namespace.to_string(), ..target };
     let release = Release::new(first_draft.profile.clone(), target);
     let mut state = fetch_state_if_possible(context, &release, &mut options)?;
+
+    // The search misses a deleted release, and namespaces that the user may not list.
+    let has_record = state.secret_annotations.profile.as_ref().is_some_and(|it| !it.is_empty());
+    if may_take_over && (state.release.is_some() || has_record) {
+        return existing_release::take_over(args, &release.target, given, &path, context);
+    }
 
     // The clients of an existing release depend on the default queue type that it has. A profile
     // without the field means the same, so the field alone is no reason to replace an existing
@@ -189,27 +217,28 @@ fn profile_path(args: &InitArgs, context: &Context) -> Result<PathBuf> {
 
     Ok(match explicit {
         Some(path) => path.to_owned(),
-        None => PathBuf::from(format!("profiles/{name}.yaml")),
+        None => context.search_path().working.join(format!("{name}.yaml")),
     })
 }
 
-fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result<InitAnswers> {
-    // An import reads `--chart` itself.
-    let chart = if args.from_release.is_some() { None } else { args.chart.clone() };
-    if chart.as_deref().is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none()) {
+fn with_embedded_chart(answers: InitAnswers, args: &InitArgs) -> Result<InitAnswers> {
+    let Some(chart) = &args.chart else { return Ok(answers) };
+    if EmbeddedChart::from_reference(chart).is_none() {
         let message =
             "`--chart`: expected `builtin` or `operator`; other charts need `--from-release`";
         let hint =
             "for a new release with another chart, set `chart.ref` in the profile afterwards";
         return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
     }
+    Ok(answers.with(InitField::Chart, chart))
+}
 
+fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result<InitAnswers> {
     let replicas = args.replicas.map(|count| count.to_string());
     let mut answers = InitAnswers::default();
     for (field, value) in [
         (InitField::Namespace, &context.globals.namespace),
         (InitField::Context, &args.kube_context),
-        (InitField::Chart, &chart),
         (InitField::Repository, &args.image_repository),
         (InitField::Tag, &args.image_tag),
         (InitField::Replicas, &replicas),

@@ -12,8 +12,9 @@ use crate::ui::page::{Page, Table};
 
 /// List all profiles that mqctl finds
 ///
-/// mqctl searches the directory `profiles`, then `$MQCTL_PROFILES`, then mqctl/profiles in your
-/// configuration directory. If two profiles have the same name, mqctl uses the first one.
+/// mqctl searches the nearest directory `profiles`, here or in a parent, then `$MQCTL_PROFILES`,
+/// then mqctl/profiles in your configuration directory. If two profiles have the same name, mqctl
+/// uses the first one.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -37,7 +37,7 @@ pub(crate) fn with_setting(text: &str, setting: &str) -> Option<String> {
 }
 
 /// Returns `None` if the text is not a profile, or if the change would affect another field.
-fn with_field(text: &str, path: &[&str], value: Value) -> Option<String> {
+pub(crate) fn with_field(text: &str, path: &[&str], value: Value) -> Option<String> {
     let document = yaml::read(text).ok()?;
     let key = path.last()?;
     let is_json = text.trim_start().starts_with('{');

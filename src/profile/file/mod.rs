@@ -5,6 +5,7 @@ pub(crate) mod edit;
 pub mod existing;
 pub(crate) mod known_cluster;
 pub(super) mod load;
+pub(crate) mod record;
 pub(super) mod relative_path;
 pub(super) mod search;
 pub(crate) mod secret_variables;

@@ -25,7 +25,9 @@ pub(crate) fn relative_to_profile(profile: &Path, reference: &str) -> String {
         let upwards: PathBuf = steps.iter().map(|_| "..").collect();
         upwards.join(reference.trim_start_matches("./"))
     } else {
-        std::path::absolute(reference).unwrap_or_else(|_| PathBuf::from(reference))
+        let absolute = std::path::absolute(reference).unwrap_or_else(|_| PathBuf::from(reference));
+        return in_same_checkout(profile, &absolute)
+            .unwrap_or_else(|| absolute.display().to_string());
     };
 
     let text = path.display().to_string();

@@ -1,6 +1,7 @@
 //! Finds the file of a profile by its name.
 
 use std::fmt;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::profile::errors::nearest;
@@ -11,7 +12,7 @@ use crate::text::{Text, mqctl};
 /// The folders in which mqctl searches for profiles, in this order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SearchPath {
-    /// `profiles`, relative to the working directory.
+    /// `profiles` in the working directory, or in one of its parents.
     pub working: PathBuf,
     /// `$MQCTL_PROFILES`.
     pub named: Option<PathBuf>,
@@ -25,6 +26,32 @@ impl SearchPath {
         std::iter::once(self.working.as_path())
             .chain(others.into_iter().flatten().map(PathBuf::as_path))
     }
+}
+
+/// Returns the folder `profiles` of the working directory, or else that of the nearest parent. The
+/// search ends at the root of a Git repository.
+///
+/// A folder in a parent must have the same owner as `home`. Otherwise any user could put profiles
+/// into /tmp/profiles, and receive the secrets files.
+#[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
+pub(crate) fn nearest_folder(home: Option<&Path>) -> PathBuf {
+    let here = PathBuf::from("profiles");
+    let user = home.and_then(|home| home.metadata().ok()).map(|home| home.uid());
+    let working = std::env::current_dir().unwrap_or_default();
+
+    for parent in working.ancestors() {
+        let folder = parent.join(&here);
+        if folder.is_dir() {
+            let is_own = [folder.symlink_metadata(), folder.metadata()]
+                .into_iter()
+                .all(|metadata| metadata.is_ok_and(|metadata| Some(metadata.uid()) == user));
+            return if is_own && parent != working { folder } else { here };
+        }
+        if parent.join(".git").exists() {
+            break;
+        }
+    }
+    here
 }
 
 /// The error for a profile that does not exist.

@@ -37,7 +37,7 @@ pub(super) struct RawChart<'a> {
     #[schemars(pattern(format!("{EMBEDDED_CHART}|{LOCAL_CHART}|{}", remote_chart())))]
     #[schemars(extend("not" = {"pattern": r"^[A-Za-z0-9][^/]*/[^/]*\.(tgz|gz)$"}))]
     #[schemars(extend("default" = DEFAULT_REFERENCE, "examples" = ["bitnami/rabbitmq"]))]
-    reference: Option<&'a str>,
+    pub(super) reference: Option<&'a str>,
 
     /// Exact version of the chart. Required for a chart from a repository or registry.
     #[schemars(pattern(NOT_BLANK), extend("examples" = ["16.0.16"]))]

@@ -14,8 +14,8 @@ use crate::system::units::{is_dns_name, is_name_char};
 #[derive(JsonSchema)]
 #[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct RawCredentials<'a> {
-    /// First user of the brokers; not guest.
-    #[schemars(pattern(USERNAME), extend("not" = {"const": "guest"}))]
+    /// First user of the brokers; guest only with an external chart.
+    #[schemars(pattern(USERNAME))]
     #[schemars(extend("default" = Credentials::USERNAME, "examples" = ["shop"]))]
     pub(super) username: Option<&'a str>,
 
@@ -79,9 +79,12 @@ impl<'a> RawCredentials<'a> {
         }
     }
 
-    pub(super) fn check(&self, errors: &mut Diagnostics) -> Credentials {
+    /// An external chart may let `guest` log in from other hosts.
+    pub(super) fn check(&self, has_external_chart: bool, errors: &mut Diagnostics) -> Credentials {
         let username = self.username.unwrap_or(Credentials::USERNAME);
-        if let Err(text) = check_username(username) {
+        if let Err(text) = check_username(username)
+            && !(has_external_chart && username == "guest")
+        {
             errors.at_value(&["credentials", "username"], text);
         }
 

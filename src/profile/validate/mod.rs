@@ -6,7 +6,10 @@ use std::path::Path;
 use super::errors::Diagnostics;
 use super::shortcuts::dropped_plugins;
 use super::tls::CertificateOptions;
-use super::{FORMAT, Profile, Storage, Warning, default_queue_type, listeners, name_of};
+use super::{
+    FORMAT, Profile, ProfileText, Storage, Warning, default_queue_type, listeners, name_of,
+};
+use crate::chart::EmbeddedChart;
 use crate::system::units::{self, Quantity, ReleaseName};
 use crate::system::yaml::sanitize;
 use chart::{ChartLookupFn, ResolvedChart};
@@ -56,7 +59,9 @@ pub(super) fn check(
     let image = image::check(file, errors);
     let replicas = check_replicas(file.replicas.unwrap_or(DEFAULT_REPLICAS), errors);
     let storage = check_storage(&file.storage, errors);
-    let credentials = file.credentials.check(errors);
+    let has_external_chart =
+        file.chart.reference.is_some_and(|chart| EmbeddedChart::from_reference(chart).is_none());
+    let credentials = file.credentials.check(has_external_chart, errors);
 
     // The chart comes after these fields, because Helm does not run for a profile with mistakes.
     let ResolvedChart { chart, embedded, exported } = chart::resolve(file, path, lookup, errors)?;
@@ -82,6 +87,7 @@ pub(super) fn check(
     let mut profile = Profile {
         name: name_of(path),
         path: path.to_owned(),
+        text: ProfileText::default(),
         release: release?,
         namespace: file.namespace.clone()?,
         context,

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::chart::SecretField;
-use crate::kube::annotations::{BOOTED_TAG, DELETED_BROKERS, PROTECTED};
+use crate::kube::annotations::{BOOTED_TAG, DELETED_BROKERS, PROFILE, PROTECTED};
 use crate::kube::objects::SecretObject;
 use crate::kube::rebuild_note::REBUILD;
 use crate::system::secret::SecretKind;
@@ -54,6 +54,8 @@ pub struct SecretAnnotations {
     pub outdated_pods: Vec<String>,
     /// The keys of other Secrets that had the password at a rotation.
     pub password_copies: Vec<String>,
+    /// The encoded profile of the last change.
+    pub profile: Option<String>,
     /// The note of the last rebuild.
     pub rebuild: Option<String>,
     /// Whether a profile with `protected: true` has been applied.
@@ -85,6 +87,7 @@ impl SecretAnnotations {
             rotating: list(ROTATING_ANNOTATION),
             outdated_pods: list(OUTDATED_PODS_ANNOTATION).unwrap_or_default(),
             password_copies: list(COPIES_ANNOTATION).unwrap_or_default(),
+            profile: annotation(PROFILE),
             rebuild: annotation(REBUILD),
             is_protected: annotation(PROTECTED).is_some(),
             deleted_brokers: annotation(DELETED_BROKERS).and_then(|number| number.parse().ok()),

@@ -1,6 +1,6 @@
 //! `init` with flags, and the objects that `inspect` announces.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::environment::{Helm, KHEPRI, image};
 use crate::harness::kills::kill_after;
@@ -14,6 +14,7 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, KHEPRI, 1)
             .test("init and inspect", |world| init_and_inspect(world))
             .long(),
+        Setup::builtin(Helm::Four, KHEPRI, 1).test("init restores a lost profile", restore).long(),
     ]
 }
 
@@ -29,6 +30,32 @@ fn init_and_inspect(world: &World) {
         objects.iter().all(|(kind, name)| !namespace.object(&kind.to_lowercase(), name).is_null())
     });
     again(world);
+}
+
+/// Helm's values do not contain `users`, and a rotation writes the Secret with the record again.
+fn restore(world: &mut World) {
+    world.install();
+    world.namespace.kubectl(&[
+        "create",
+        "secret",
+        "generic",
+        "shop",
+        "--from-literal=password=a-long-password-of-the-shop",
+    ]);
+    let password = json!({"secret": {"name": "shop", "key": "password"}});
+    world.set_field("/users", json!([{"name": "shop", "password": password, "permissions": []}]));
+    world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
+    world
+        .mqctl(&["credentials", "rotate", NAME, "--confirm", NAME, "--yes"])
+        .expect(0);
+    let applied = std::fs::read_to_string(profile(world)).expect("the profile");
+
+    std::fs::remove_dir_all(world.work().join("profiles")).expect("the profiles");
+    world.mqctl(&["--namespace", &world.namespace.0, "init", NAME, "--yes"]).expect(0);
+
+    assert_eq!(std::fs::read_to_string(profile(world)).expect("the profile"), applied);
+    let plan = world.mqctl(&["plan", NAME]).expect(0);
+    assert!(plan.stdout.contains("nothing to change"), "{}", plan.summary());
 }
 
 fn profile(world: &World) -> std::path::PathBuf {

@@ -357,6 +357,8 @@ fn killed_helm(world: &World) {
         &chart,
         "--yes",
     ];
+    // With a recorded profile, `init` would not ask Helm.
+    world.namespace.kubectl(&["annotate", "secret", "mq-mqctl-credentials", "mqctl/profile-"]);
     world.mqctl(&init).expect(75).assert_stderr(&[" rollback mq", "nothing was changed"]);
     assert_eq!(world.releases()[0].0, "pending-upgrade");
     world.mqctl(&["unlock", NAME, "--yes"]).expect(0);

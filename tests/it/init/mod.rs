@@ -2,6 +2,7 @@
 
 mod checks;
 mod complete_values;
+mod existing_release;
 pub mod from_release;
 mod from_release_rejected;
 mod nothing_lost;
@@ -309,9 +310,9 @@ fn never_replaces_existing_secrets() {
 /// The profile of an existing release was lost.
 #[test]
 fn takes_secrets_from_the_cluster() {
-    let world = World::installed();
+    let world = World::with_secrets();
     world.profile("prodmq", &format!("{PROFILE}defaultQueueType: classic\n"));
-    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     [FILE, SECRETS_FILE].iter().for_each(|file| world.remove(file));
     let run = world.run(&["init", "prodmq", "--yes", "-vv"]).assert_exit(0);
     assert!(read(&world, SECRETS_FILE).contains(objects::PASSWORD), "{run}");
@@ -325,6 +326,7 @@ fn takes_secrets_from_the_cluster() {
 #[test]
 fn reports_volumes_with_unknown_credentials() {
     let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     [FILE, SECRETS_FILE, "cluster/secret.prodmq-mqctl-credentials"]
         .iter()
         .for_each(|file| world.remove(file));

@@ -7,6 +7,7 @@ pub(crate) mod pending_release;
 pub(crate) mod protection;
 pub(crate) mod read_back;
 pub(crate) mod reconfigure;
+pub(crate) mod record_profile;
 pub(crate) mod recreate_statefulset;
 pub(crate) mod repair_record;
 pub(crate) mod replaced_secrets;

@@ -104,7 +104,13 @@ pub(crate) fn secret_of<'a>(
     next: Option<SecretKind>,
 ) -> CredentialsSecret<'a> {
     let release = change.release;
-    CredentialsSecret { release, tag: &release.profile.image.tag, next, ahead: None }
+    CredentialsSecret {
+        release,
+        tag: &release.profile.image.tag,
+        recorded: None,
+        next,
+        ahead: None,
+    }
 }
 
 /// The steps that give the brokers a password that was stored while none of them ran, and then

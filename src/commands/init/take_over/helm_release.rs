@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::{pod_secrets, refusals};
 use crate::chart;
-use crate::chart::EmbeddedChart;
+use crate::chart::{ChartFamily, EmbeddedChart};
 use crate::helm::{self, Revision};
 use crate::kube::kubectl;
 use crate::kube::objects::pod::PodSpec;
@@ -37,6 +37,29 @@ pub(crate) struct ReleaseSnapshot {
 }
 
 impl ReleaseSnapshot {
+    /// Returns the reference of the release's chart, if it is inside mqctl or public.
+    pub(super) fn known_chart(&self) -> Option<&'static str> {
+        let (name, version) = chart::split_title(&self.revision.chart)?;
+        if let Some(embedded) = EmbeddedChart::from_name(name) {
+            return Some(embedded.reference());
+        }
+
+        let family = ChartFamily::detect_from_values(&self.all_values)?;
+        (name == "rabbitmq").then(|| family.public_reference(version))
+    }
+
+    /// Returns the name of the dependency that renders the brokers, if the chart only wraps it.
+    pub(super) fn dependency(&self) -> Option<&str> {
+        let document = self.manifest.split("\n---").find(|document| {
+            let objects = yaml::parse_documents(document);
+            matches!(StatefulSet::find(&objects, &self.rendered.metadata.name), Ok(Some(_)))
+        })?;
+
+        let template = document.lines().find_map(|line| line.strip_prefix("# Source: "))?;
+        let (chart, _) = template.split_once("/templates/")?;
+        Some(chart.rsplit_once("/charts/")?.1)
+    }
+
     /// The command that downloads the chart of the release, or the flag for a chart inside mqctl.
     pub(crate) fn chart_hint(&self) -> Text {
         let title = &self.revision.chart;
@@ -152,7 +175,8 @@ pub(crate) fn secret_of_chart(
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }
 
-    let credentials = pod_secrets::find_credentials(template, &kubectl::items(&reply));
+    let credentials =
+        pod_secrets::find_credentials(template, &target.container, &kubectl::items(&reply));
     Ok(credentials.map(|(name, secrets)| Candidate { holder: Holder::Chart(name), secrets }))
 }
 

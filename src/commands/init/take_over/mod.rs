@@ -1,12 +1,11 @@
-//! `mqctl init NAME --from-release RELEASE`: drafts a profile for the release and adopts its
-//! secrets.
+//! `mqctl init` for an existing release: drafts its profile and adopts its secrets.
 
 use std::cell::RefCell;
 use std::path::Path;
 
 use anyhow::Result;
 
-use super::{InitArgs, answers_from_flags, draft, may_replace, questions, read_files};
+use super::{InitArgs, draft, may_replace, questions, read_files};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{self, ChartLocation, ChartRef, ChartRequest, LookupError};
 use crate::commands::credentials::adopt::{self, AdoptionRequest};
@@ -34,7 +33,8 @@ mod comparison;
 pub(crate) mod helm_release;
 pub mod planner;
 pub mod pod_secrets;
-mod refusals;
+pub(super) mod refusals;
+mod restore;
 mod to_profile;
 
 /// The chart that the user has named for the release.
@@ -46,15 +46,29 @@ struct NamedChart {
     from_here: Option<ChartLocation>,
 }
 
-pub(super) fn run(args: &InitArgs, name: &str, path: &Path, context: &Context) -> Result<ExitCode> {
+pub(super) fn run(
+    args: &InitArgs,
+    name: &str,
+    answers: InitAnswers,
+    path: &Path,
+    context: &Context,
+) -> Result<ExitCode> {
     context.require_tools()?;
-    let answers = answers_from_flags(args, context, path)?;
+    // The new profile names the namespace.
+    context.set_target_flags(None);
     let answers = questions::ask_namespace(answers, context.may_ask())?;
     let release = parse_release_name(name)?;
     let target = Target { release, ..context.target(&draft(&answers, path)?.profile)? };
 
+    if let Some(recorded) = restore::fetch_record(context, &target)? {
+        return restore::run(args, recorded, &target, path, context);
+    }
+
     let snapshot = helm_release::fetch(&context.tools, &target)?;
     context.stop_if_interrupted()?;
+    if let Some(dependency) = snapshot.dependency() {
+        return Err(refusals::wrapper_chart(&target, &snapshot.revision.chart, dependency).into());
+    }
     let chart = named_chart(args, &snapshot, path, context.may_ask())?;
     let chart_secret = fetch_chart_secret(context, &target, &snapshot)?;
 
@@ -85,7 +99,10 @@ fn draft_profile(
         }
 
         match helm.metadata(&request) {
-            Err(LookupError::Failed(error)) => {
+            Err(LookupError::Failed(mut error)) => {
+                if let Some(failure) = error.downcast_mut::<Failure>() {
+                    failure.hints.push("or name a copy of the chart with --chart".into());
+                }
                 helm_error.replace(Some(error));
                 Err(LookupError::InvalidReference("Helm could not read the chart".to_owned()))
             }
@@ -114,6 +131,17 @@ fn import(
     let mut state = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
     require_same_user(release, &state)?;
     warnings.extend(resized_volume(&release.profile, &state));
+    if release.profile.credentials.username == "guest" {
+        warnings.push(
+            "the first user is `guest`, which is the first name that an attacker tries".into(),
+        );
+    }
+    if release.profile.chart == ChartRef::Builtin {
+        warnings.push(String::from(
+            "the cluster has no record of the profile: \
+             add `users`, `tls.generate`, `expose` and `definitions` if it had them",
+        ));
+    }
 
     // The secrets file may have the secret values already, or others of the same names.
     let file = local.file.clone();
@@ -171,15 +199,15 @@ fn parse_release_name(name: &str) -> Result<String, Failure> {
     }
 }
 
-/// Takes the chart from `--chart` or from a prompt.
+/// Takes the chart from `--chart`, from its publisher, or from a prompt.
 fn named_chart(
     args: &InitArgs,
     snapshot: &ReleaseSnapshot,
     profile: &Path,
     may_ask: bool,
 ) -> Result<NamedChart> {
-    let mut typed = match &args.chart {
-        Some(chart) => chart.clone(),
+    let typed = match args.chart.as_deref().or(snapshot.known_chart()) {
+        Some(chart) => chart.to_owned(),
         None if may_ask => questions::ask_chart(snapshot)?,
         None => {
             let message = format!(
@@ -190,7 +218,10 @@ fn named_chart(
             return Err(failure.hint(snapshot.chart_hint()).into());
         }
     };
+    Ok(locate_chart(typed, profile))
+}
 
+fn locate_chart(mut typed: String, profile: &Path) -> NamedChart {
     // Shell completion leaves out the `./` before a chart folder. Helm, too, prefers such a folder
     // to a repository of the same name.
     let is_path = ["./", "../", "/"].iter().any(|prefix| typed.starts_with(prefix));
@@ -200,7 +231,7 @@ fn named_chart(
 
     let reference = relative_to_profile(profile, &typed);
     let from_here = (reference != typed).then(|| ChartLocation::Local(typed.into()));
-    Ok(NamedChart { reference, from_here })
+    NamedChart { reference, from_here }
 }
 
 /// Fetches the credentials from the Secret that the chart created, or from the one that its pods
@@ -211,7 +242,8 @@ fn fetch_chart_secret(
     snapshot: &ReleaseSnapshot,
 ) -> Result<Option<Candidate>> {
     let set = &snapshot.live;
-    let target = Target { stateful_set: set.metadata.name.clone(), ..target.clone() };
+    let container = set.broker_container().map_or(&target.container, |broker| &broker.name).clone();
+    let target = Target { stateful_set: set.metadata.name.clone(), container, ..target.clone() };
     let own_secret = format!("{}-mqctl-credentials", snapshot.release);
     helm_release::secret_of_chart(&context.tools, &target, &own_secret, &set.spec.template.spec)
 }

@@ -2,19 +2,33 @@
 
 use serde_json::Value;
 
+use crate::kube::objects;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::PodSpec;
+use crate::release::discovery::login;
 use crate::system::secret::{self, Secret, SecretKind, SecretStore};
 
-/// Returns cookie and password from these Secrets. They are under the key that a variable of the
-/// pod template uses, or else under one of the usual keys of charts. The name is that of the first
-/// Secret that contains one of them.
+/// Returns cookie and password from these Secrets: those that the broker's container gets. If a
+/// script of the chart passes them on, the names of variables and keys decide. The name is that of
+/// the first Secret that contains one of them.
 pub(crate) fn find_credentials(
     template: &PodSpec,
+    container: &str,
     secrets: &[Value],
 ) -> Option<(String, SecretStore)> {
     let mut first_name = None;
     let mut credentials = SecretStore::default();
+
+    let mut of_broker = login::read(template, container, secrets).secrets;
+    for kind in SecretKind::BOTH {
+        if let Some(secret) = of_broker.remove(kind)
+            && let Some(object) = secrets.iter().find(|object| contains(object, &secret))
+        {
+            credentials.insert(kind, secret);
+            first_name.get_or_insert(objects::name(object));
+        }
+    }
+
     for object in secrets {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
         for kind in SecretKind::BOTH {
@@ -28,6 +42,12 @@ pub(crate) fn find_credentials(
     }
 
     Some((first_name?.to_owned(), credentials))
+}
+
+fn contains(object: &Value, secret: &Secret) -> bool {
+    let data = object["data"].as_object().into_iter().flatten();
+    data.filter_map(|(_, value)| Secret::from_base64(value.as_str()?))
+        .any(|value| value.reveal().contains(secret.reveal()))
 }
 
 fn secret_in(object: &Value, kind: SecretKind, preferred_key: Option<&str>) -> Option<Secret> {
@@ -80,7 +100,7 @@ mod tests {
     /// The name, the password and the cookie that are found in a Secret `mq` with this data.
     fn find_in(template: &PodSpec, data: &Value) -> Option<[String; 3]> {
         let secret = json!({"metadata": {"name": "mq"}, "data": data});
-        let (name, credentials) = find_credentials(template, &[secret])?;
+        let (name, credentials) = find_credentials(template, "rabbitmq", &[secret])?;
 
         let password = credentials.get(SecretKind::Password).unwrap().reveal().to_owned();
         let cookie = credentials.get(SecretKind::ErlangCookie).unwrap().reveal().to_owned();

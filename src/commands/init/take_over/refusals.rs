@@ -10,7 +10,8 @@ use crate::kube::objects;
 use crate::kube::objects::rabbitmq_cluster;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
-use crate::text::{Command, text};
+use crate::release::ownership;
+use crate::text::{Command, mqctl, printable, text};
 
 /// The error for a release that does not exist. It lists the existing ones, or names the cluster
 /// operator as the owner.
@@ -18,6 +19,10 @@ pub(super) fn not_found(target: &Target, releases: &[HelmRelease], sets: &[Value
     let Target { release, namespace, .. } = target;
     if sets.iter().any(|set| is_owned_by_operator(set, release)) {
         return foreign_rabbitmq_cluster(target);
+    }
+
+    if sets.iter().any(|set| runs_brokers_of(set, release)) {
+        return unmanageable(target, "is a StatefulSet without a Helm release");
     }
 
     let names: Vec<&str> = releases.iter().map(|release| release.name.as_str()).collect();
@@ -42,17 +47,32 @@ fn is_owned_by_operator(set: &Value, release: &str) -> bool {
     })
 }
 
-fn foreign_rabbitmq_cluster(target: &Target) -> Failure {
-    let release = &target.release;
-    let message = format!(
-        "`{release}` is a RabbitmqCluster that mqctl has not created, \
-         so its settings cannot be imported"
-    );
-    let adopt = "write a profile with `chart: operator`, and adopt the cluster: \
-                 see mqctl's docs/operator.md";
-    let show = target.kubectl(&["get", "rabbitmqcluster", release, "--output", "yaml"]);
+fn runs_brokers_of(object: &Value, release: &str) -> bool {
+    let Ok(set): Result<StatefulSet, _> = objects::read(object) else { return false };
+    let has_name = set.metadata.name == release || set.metadata.label("release") == Some(release);
+    has_name && set.broker_container().is_some() && ownership::release_of(object).is_none()
+}
 
-    refusal(message).hint(adopt).hint(show.comment("shows its settings"))
+fn foreign_rabbitmq_cluster(target: &Target) -> Failure {
+    unmanageable(target, "is a RabbitmqCluster that mqctl has not created")
+}
+
+pub(super) fn wrapper_chart(target: &Target, chart: &str, dependency: &str) -> Failure {
+    let cause =
+        format!("uses chart `{chart}`, which has RabbitMQ as its dependency `{dependency}`");
+    unmanageable(target, &printable::one_line(&cause))
+}
+
+/// The error for brokers that mqctl can diagnose and migrate, but not take over.
+pub(in crate::commands::init) fn unmanageable(target: &Target, cause: &str) -> Failure {
+    let Target { release, namespace, .. } = target;
+    let doctor = mqctl!["doctor", release, "-n", namespace];
+    let migrate = mqctl!["migrate", release, "-n", namespace, "--to-chart", "builtin"]
+        .args(["--as", &format!("{release}-new")]);
+
+    refusal(format!("`{release}` {cause}, so its settings cannot be imported"))
+        .hint(doctor.comment("needs no profile, like status and recover"))
+        .hint(migrate.comment("moves it to a release with a profile"))
 }
 
 /// Refuses a release that Helm may be changing or deleting, or on which Helm was killed.

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 use super::helm_record;
+use crate::kube::annotations::PROFILE;
 use crate::system::process::CommandOutput;
 use crate::system::secret::detector::{is_harmless, names_secret, refers};
 use crate::system::secret::{SecretKind, SecretStore};
@@ -288,6 +289,7 @@ fn mask_annotations(annotations: &mut Value) {
     for (key, value) in annotations.as_object_mut().into_iter().flatten() {
         let domain = key.split_once('/').map_or("", |(domain, _)| domain);
         if key.ends_with("last-applied-configuration")
+            || key == PROFILE
             || !KNOWN_ANNOTATIONS.iter().any(|known| domain.ends_with(known))
         {
             mask_unless_plain(value);

@@ -1,0 +1,41 @@
+//! The copy of a profile that mqctl keeps in the cluster, so that `init` can restore the file.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use crate::profile::Profile;
+use crate::system::secret::detector;
+use crate::system::yaml;
+
+/// In bytes. Kubernetes allows 256 KiB for all annotations of an object.
+const LARGEST: usize = 128 << 10;
+
+/// The text from which a profile was read.
+#[derive(Clone, Debug, Default)]
+pub struct ProfileText(pub(crate) String);
+
+/// Profiles with the same settings are equal, however they are written.
+impl PartialEq for ProfileText {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// Returns the value of the annotation. It is empty if the profile has no file or is too large.
+pub(crate) fn encode(profile: &Profile) -> String {
+    let ProfileText(text) = &profile.text;
+    if profile.discovered.is_some() || text.len() > LARGEST {
+        return String::new();
+    }
+
+    // The validation refuses secrets in the settings, but does not read the comments.
+    let mut comments = text.lines().flat_map(|line| line.split('#').skip(1));
+    if comments.any(|comment| !comment.contains("{env: ") && detector::contains_secret(comment)) {
+        return STANDARD.encode(yaml::canonical(text).unwrap_or_default());
+    }
+    STANDARD.encode(text)
+}
+
+pub(crate) fn decode(annotation: &str) -> Option<String> {
+    String::from_utf8(STANDARD.decode(annotation).ok()?).ok().filter(|text| !text.is_empty())
+}

@@ -1,0 +1,151 @@
+//! `mqctl init NAME` if the release exists, and profiles in parent folders.
+
+use std::fs;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
+use crate::harness::plain_helm::{FILE, bitnami, plain, stable, text};
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
+
+const INIT: [&str; 3] = ["init", "prodmq", "--yes"];
+const WITH_CHART: [&str; 5] = ["init", "prodmq", "--yes", "--chart", "./charts/bitnami-like"];
+
+/// Deletes the files, and returns the profile that `init` writes.
+fn restored(world: &World) -> String {
+    fs::remove_dir_all(world.path("work/profiles")).unwrap();
+    assert!(world.run(&INIT).assert_exit(0).changes().is_empty());
+    text(world, FILE)
+}
+
+fn change_stateful_set(world: &World, change: impl Fn(&mut Value)) {
+    let mut set = serde_json::from_str(&text(world, "cluster/statefulset.prodmq")).unwrap();
+    change(&mut set);
+    world.object("statefulset.prodmq", &set);
+}
+
+#[test]
+fn restores_the_profile_of_the_last_change() {
+    let world = super::world();
+    world.run(&INIT).assert_exit(0);
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    let (first, secrets) = (text(&world, FILE), text(&world, SECRETS_FILE));
+    assert_eq!(restored(&world), first);
+    assert_eq!(text(&world, SECRETS_FILE), secrets);
+
+    let second = format!("{first}configuration: heartbeat = 20 # for the shop\n");
+    world.profile("prodmq", &second);
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    world.profile("prodmq", &format!("{second}# never applied\n"));
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    assert_eq!(restored(&world), second);
+}
+
+#[test]
+fn records_no_secret_from_a_comment() {
+    let world = World::with_secrets();
+    world.profile("prodmq", &format!("{PROFILE}# amqp://shop:{PASSWORD}@prodmq\n"));
+    world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    assert_eq!(restored(&world), PROFILE);
+}
+
+#[test]
+fn a_forged_record_runs_no_command_and_names_no_other_release() {
+    let world = World::installed();
+    let forged = "format: 1\nnamespace: bank\nrelease: other\ncontext: prod\n\
+                  credentials: {password: {command: [steal]}}\n";
+    let mut secret = objects::secret(COOKIE, PASSWORD);
+    secret["metadata"]["annotations"]["mqctl/profile"] = base64(forged).into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+
+    assert_snapshot!(restored(&world), @"");
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).output(), @"");
+}
+
+#[test]
+fn refuses_the_flags_of_a_new_release() {
+    let world = plain(&stable());
+    assert_snapshot!(world.run(&["init", "prodmq", "--replicas", "1", "--yes"]).output(), @"");
+}
+
+#[test]
+fn knows_where_the_public_charts_are() {
+    let mut outputs = Vec::new();
+    for (family, error) in
+        [(stable(), "Error: repo stable not found"), (bitnami(), "Error: no such host")]
+    {
+        let world = plain(&family);
+        world.respond("helm show *", 1, "", error);
+        outputs.push(world.run(&INIT).output());
+    }
+    assert_snapshot!(outputs.join("\n"), @"");
+}
+
+#[test]
+fn names_the_dependency_of_a_wrapper_chart() {
+    let world = plain(&bitnami());
+    let set = bitnami().stateful_set("prodmq");
+    world.write(
+        "cluster/manifest",
+        &format!("---\n# Source: shop/charts/mq/templates/a.yaml\n{set}\n"),
+    );
+    assert_snapshot!(world.run(&INIT).output(), @"");
+}
+
+#[test]
+fn refuses_a_stateful_set_without_helm() {
+    let world = plain(&bitnami());
+    world.remove("cluster/release");
+    change_stateful_set(&world, |set| set["metadata"]["namespace"] = "rabbitmq".into());
+    let run = world.run(&["--namespace", "rabbitmq", "init", "prodmq", "--yes"]).assert_exit(78);
+    assert_snapshot!(run.output(), @"");
+}
+
+#[test]
+fn takes_over_the_user_guest() {
+    let mut family = bitnami();
+    family.given["auth"]["username"] = "guest".into();
+    let world = plain(&family);
+    world.run(&WITH_CHART).assert_exit(0);
+    assert!(text(&world, FILE).contains("username: guest"));
+}
+
+#[test]
+fn finds_credentials_behind_env_from() {
+    let mut family = bitnami();
+    family.given["auth"] = json!({"username": "user"});
+    let world = plain(&family);
+    let mut secret = objects::named("Secret", "login");
+    secret["data"] =
+        json!({"RABBITMQ_PASSWORD": base64(PASSWORD), "RABBITMQ_ERL_COOKIE": base64(COOKIE)});
+    world.object("secret.login", &secret);
+    world.remove("cluster/secret.prodmq");
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, "outdated"));
+    change_stateful_set(&world, |set| {
+        let broker = &mut set["spec"]["template"]["spec"]["containers"][0];
+        broker["env"] = json!([]);
+        broker["envFrom"] = json!([{"secretRef": {"name": "login"}}]);
+    });
+
+    world.run(&WITH_CHART).assert_exit(0);
+    assert!(text(&world, SECRETS_FILE).contains(PASSWORD));
+}
+
+#[test]
+fn finds_own_profiles_in_parent_folders() {
+    let world = World::new();
+    let is_found_from = |folder: &str| {
+        let mut check = world.command(&["profile", "check", "prodmq"]);
+        check.current_dir(world.path(folder)).output().unwrap().status.success()
+    };
+    fs::create_dir_all(world.path("work/apps/shop/.git")).unwrap();
+
+    assert!(is_found_from("work/profiles") && is_found_from("work/apps"));
+    assert!(!is_found_from("work/apps/shop"), "another repository");
+
+    // Only root can give a folder away.
+    if std::os::unix::fs::chown(world.path("work/profiles"), Some(54321), None).is_ok() {
+        assert!(is_found_from("work") && !is_found_from("work/apps"));
+    }
+}
