@@ -267,7 +267,7 @@ impl InitAnswers {
 
     /// Returns the text of the file. To set a field that is commented out, the user removes `# `
     /// from the beginning of its line.
-    fn text(&self, name: &str) -> String {
+    pub(super) fn text(&self, name: &str) -> String {
         let mut template = Template::new(name);
         self.fill_in(&mut template, name);
 

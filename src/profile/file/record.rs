@@ -3,7 +3,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::draft::InitAnswers;
 use crate::profile::Profile;
+use crate::profile::default_queue_type::DefaultQueueType;
 use crate::system::secret::detector;
 use crate::system::yaml;
 
@@ -28,9 +30,14 @@ pub(crate) fn encode(profile: &Profile) -> String {
         return String::new();
     }
 
-    // The validation refuses secrets in the settings, but does not read the comments.
+    // The validation refuses secrets in the settings, but does not read the comments. Those that
+    // `init` writes only look like secrets.
+    let examples =
+        InitAnswers::default().with_queue_type(DefaultQueueType::Classic).text(&profile.name);
     let mut comments = text.lines().flat_map(|line| line.split('#').skip(1));
-    if comments.any(|comment| !comment.contains("{env: ") && detector::contains_secret(comment)) {
+    if comments
+        .any(|comment| !examples.contains(comment.trim()) && detector::contains_secret(comment))
+    {
         return STANDARD.encode(yaml::canonical(text).unwrap_or_default());
     }
     STANDARD.encode(text)

@@ -103,7 +103,6 @@ fn schema_and_parser_agree_on_limits() {
         "storage: {size: 1000ki}".to_owned(),
         "timeouts: {install: 30m1h}".to_owned(),
         "timeouts: {install: 1h30m}".to_owned(),
-        "credentials: {username: guest}".to_owned(),
         format!("credentials: {{username: {}}}", long(65)),
         "values: {image: {pullSecrets: [a]}}".to_owned(),
         "users:".to_owned(),

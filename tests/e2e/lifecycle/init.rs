@@ -45,9 +45,7 @@ fn restore(world: &mut World) {
     let password = json!({"secret": {"name": "shop", "key": "password"}});
     world.set_field("/users", json!([{"name": "shop", "password": password, "permissions": []}]));
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
-    world
-        .mqctl(&["credentials", "rotate", NAME, "--confirm", NAME, "--yes"])
-        .expect(0);
+    world.mqctl(&["credentials", "rotate", NAME, "--confirm", NAME, "--yes"]).expect(0);
     let applied = std::fs::read_to_string(profile(world)).expect("the profile");
 
     std::fs::remove_dir_all(world.work().join("profiles")).expect("the profiles");

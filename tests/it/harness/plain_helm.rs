@@ -154,6 +154,14 @@ pub fn plain(family: &Family) -> World {
     world
 }
 
+/// The values of this release do not show which chart it has.
+pub fn of_unknown_publisher() -> World {
+    let world = bare(&stable());
+    world.respond("helm get values * --all *", 0, "{}", "");
+    answers(&world, &stable(), &history(&[("deployed", "rabbitmq-6.18.2")]));
+    world
+}
+
 pub fn text(world: &World, file: &str) -> String {
     fs::read_to_string(world.path(file)).unwrap()
 }

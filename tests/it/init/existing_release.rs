@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
-use crate::harness::plain_helm::{FILE, bitnami, plain, stable, text};
+use crate::harness::plain_helm::{self, FILE, Family, bitnami, stable, text};
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 const INIT: [&str; 3] = ["init", "prodmq", "--yes"];
@@ -23,6 +23,13 @@ fn change_stateful_set(world: &World, change: impl Fn(&mut Value)) {
     let mut set = serde_json::from_str(&text(world, "cluster/statefulset.prodmq")).unwrap();
     change(&mut set);
     world.object("statefulset.prodmq", &set);
+}
+
+/// A release of Helm alone, which a search of all namespaces finds.
+fn plain(family: &Family) -> World {
+    let world = plain_helm::plain(family);
+    change_stateful_set(&world, |set| set["metadata"]["namespace"] = "rabbitmq".into());
+    world
 }
 
 #[test]
@@ -59,14 +66,32 @@ fn a_forged_record_runs_no_command_and_names_no_other_release() {
     secret["metadata"]["annotations"]["mqctl/profile"] = base64(forged).into();
     world.object("secret.prodmq-mqctl-credentials", &secret);
 
-    assert_snapshot!(restored(&world), @"");
-    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).output(), @"");
+    assert_snapshot!(restored(&world), @"
+    format: 1
+    namespace: rabbitmq
+    release: prodmq
+    context: test
+    credentials: {password: {command: [steal]}}
+    ");
+    assert_snapshot!(world.run(&["upgrade", "prodmq", "--yes"]).output(), @"
+    $ mqctl upgrade prodmq --yes   [exit 64]
+    error: the profile runs a command that was not approved on this computer; nothing was changed
+      profiles/prodmq.yaml:5  `credentials.password`  steal
+    hint: mqctl credentials show prodmq   # at a terminal, asks for your approval
+    hint: in a pipeline that trusts the profile: --allow-commands, or MQCTL_ALLOW_COMMANDS=1
+    see: mqctl explain CONSENT
+    ");
 }
 
 #[test]
 fn refuses_the_flags_of_a_new_release() {
     let world = plain(&stable());
-    assert_snapshot!(world.run(&["init", "prodmq", "--replicas", "1", "--yes"]).output(), @"");
+    assert_snapshot!(world.run(&["init", "prodmq", "--replicas", "1", "--yes"]).output(), @"
+    $ mqctl init prodmq --replicas 1 --yes   [exit 64]
+    error: `prodmq` exists in namespace `rabbitmq`, but the flags describe a new release; nothing was changed
+    hint: mqctl init prodmq -n rabbitmq   # takes it over
+    hint: for a new release, choose another name or another --namespace
+    ");
 }
 
 #[test]
@@ -79,7 +104,19 @@ fn knows_where_the_public_charts_are() {
         world.respond("helm show *", 1, "", error);
         outputs.push(world.run(&INIT).output());
     }
-    assert_snapshot!(outputs.join("\n"), @"");
+    assert_snapshot!(outputs.join("\n"), @"
+    $ mqctl init prodmq --yes   [exit 69]
+    `prodmq` exists in namespace `rabbitmq`; reading its settings
+    error: no chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
+    hint: helm repo add stable https://charts.helm.sh/stable   # then the same command again
+    hint: or name a copy of the chart with --chart
+
+    $ mqctl init prodmq --yes   [exit 69]
+    `prodmq` exists in namespace `rabbitmq`; reading its settings
+    error: no chart `oci://registry-1.docker.io/bitnamicharts/rabbitmq` 16.0.16: helm: no such host; nothing was changed
+    hint: helm registry login registry-1.docker.io   # if the registry requires a login
+    hint: or name a copy of the chart with --chart
+    ");
 }
 
 #[test]
@@ -90,16 +127,27 @@ fn names_the_dependency_of_a_wrapper_chart() {
         "cluster/manifest",
         &format!("---\n# Source: shop/charts/mq/templates/a.yaml\n{set}\n"),
     );
-    assert_snapshot!(world.run(&INIT).output(), @"");
+    assert_snapshot!(world.run(&INIT).output(), @"
+    $ mqctl init prodmq --yes   [exit 78]
+    `prodmq` exists in namespace `rabbitmq`; reading its settings
+    error: `prodmq` uses chart `rabbitmq-16.0.16`, which has RabbitMQ as its dependency `mq`, so its settings cannot be imported; nothing was changed
+    hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
+    hint: mqctl migrate prodmq -n rabbitmq --to-chart builtin --as prodmq-new   # moves it to a release with a profile
+    ");
 }
 
 #[test]
 fn refuses_a_stateful_set_without_helm() {
     let world = plain(&bitnami());
     world.remove("cluster/release");
-    change_stateful_set(&world, |set| set["metadata"]["namespace"] = "rabbitmq".into());
     let run = world.run(&["--namespace", "rabbitmq", "init", "prodmq", "--yes"]).assert_exit(78);
-    assert_snapshot!(run.output(), @"");
+    assert_snapshot!(run.output(), @"
+    $ mqctl --namespace rabbitmq init prodmq --yes   [exit 78]
+    `prodmq` exists in namespace `rabbitmq`; reading its settings
+    error: `prodmq` is a StatefulSet without a Helm release, so its settings cannot be imported; nothing was changed
+    hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
+    hint: mqctl migrate prodmq -n rabbitmq --to-chart builtin --as prodmq-new   # moves it to a release with a profile
+    ");
 }
 
 #[test]

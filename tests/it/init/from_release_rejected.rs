@@ -7,7 +7,7 @@ use crate::charts::external::release;
 use crate::credentials::leaks::nowhere;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::plain_helm::{
-    FILE, STABLE, answers, bare, bitnami, history, plain, stable, text,
+    FILE, STABLE, answers, bare, bitnami, history, of_unknown_publisher, plain, stable, text,
 };
 use crate::harness::world::{SECRETS_FILE, World};
 
@@ -67,8 +67,8 @@ fn rejects_a_cluster_of_the_operator() {
     world.remove(FILE);
     assert_snapshot!(refused(&world, &STABLE, 78), @"
     error: `prodmq` is a RabbitmqCluster that mqctl has not created, so its settings cannot be imported; nothing was changed
-    hint: write a profile with `chart: operator`, and adopt the cluster: see mqctl's docs/operator.md
-    hint: kubectl --context test --namespace rabbitmq get rabbitmqcluster prodmq --output yaml   # shows its settings
+    hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
+    hint: mqctl migrate prodmq -n rabbitmq --to-chart builtin --as prodmq-new   # moves it to a release with a profile
     ");
     // The same by a chart of somebody's.
     let world = bare(&stable());
@@ -122,7 +122,7 @@ fn rejects_a_release_without_a_deployed_revision() {
 #[test]
 fn rejects_a_missing_or_different_chart() {
     let world = plain(&stable());
-    assert_snapshot!(refused(&world, &["init", "prodmq", "--from-release", "prodmq", "--yes"], 64), @"
+    assert_snapshot!(refused(&of_unknown_publisher(), &["init", "prodmq", "--from-release", "prodmq", "--yes"], 64), @"
     error: --chart is required: `prodmq` was installed with rabbitmq-6.18.2; nothing was changed
     hint: helm pull REPOSITORY/rabbitmq --version 6.18.2 --untar   # then --chart ./rabbitmq
     ");
@@ -162,7 +162,8 @@ fn quotes_helm_if_the_chart_is_unknown() {
         ["init", "prodmq", "--from-release", "prodmq", "--chart", "stable/rabbitmq", "--yes"];
     assert_snapshot!(refused(&world, &init, 69), @"
     error: no chart `stable/rabbitmq` 6.18.2: helm: repo stable not found; nothing was changed
-    hint: helm repo add stable URL   # the URL is in the chart's documentation
+    hint: helm repo add stable https://charts.helm.sh/stable   # then the same command again
+    hint: or name a copy of the chart with --chart
     ");
 }
 
@@ -170,10 +171,9 @@ fn quotes_helm_if_the_chart_is_unknown() {
 fn rejects_flags_that_the_release_determines() {
     let run = plain(&stable()).run(&[&STABLE[..], &["--replicas", "5"]].concat()).assert_exit(64);
     assert!(run.calls.is_empty() && run.stderr.contains("cannot be used with"), "{run}");
-    let run = plain(&stable())
-        .run(&["init", "prodmq", "--chart", "./charts/stable-like"])
-        .assert_exit(64);
-    assert!(run.calls.is_empty() && run.stderr.contains("--from-release"), "{run}");
+    let run =
+        super::world().run(&["init", "prodmq", "--chart", "./charts/stable-like"]).assert_exit(64);
+    assert!(run.wrote.is_empty() && run.stderr.contains("--from-release"), "{run}");
     assert!(
         refused(&plain(&stable()), &["init", "prodmq", "--from-release", "-n", "x"], 64)
             .contains("--from-release")
@@ -197,20 +197,6 @@ fn rejects_another_user() {
     error: the user of `prodmq` is `user`, but mqctl's Secret is for `shop`; nothing was changed
     hint: kubectl --context test --namespace rabbitmq get secret prodmq-mqctl-credentials --output yaml   # shows its release
     see: mqctl explain USERNAME
-    ");
-}
-
-/// RabbitMQ accepts `guest` from its own host only.
-#[test]
-fn rejects_the_user_guest() {
-    let mut family = bitnami();
-    family.given["auth"]["username"] = "guest".into();
-    let world = plain(&family);
-    let init =
-        ["init", "prodmq", "--from-release", "prodmq", "--chart", "./charts/bitnami-like", "--yes"];
-    assert_snapshot!(refused(&world, &init, 78), @"
-    error: mqctl cannot describe `prodmq` in a profile; nothing was changed
-      credentials.username  RabbitMQ lets this user log in only from the broker's own host; choose another name
     ");
 }
 

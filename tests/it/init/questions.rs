@@ -3,7 +3,7 @@
 use rexpect::process::WaitStatus;
 use rexpect::session::{PtySession, spawn_command};
 
-use crate::harness::plain_helm::{plain, stable};
+use crate::harness::plain_helm::of_unknown_publisher;
 use crate::harness::world::{PROFILE, World};
 use crate::init::{FILE, read, world};
 
@@ -272,7 +272,7 @@ fn asks_questions_without_a_cluster() {
 /// Asks only for what the release does not determine.
 #[test]
 fn imports_a_release_after_two_answers() {
-    let world = plain(&stable());
+    let world = of_unknown_publisher();
     let mut talk = Talk::begin(&world, &["init", "prodmq", "--from-release", "prodmq"]);
     talk.answer("Namespace of the release [rabbitmq]", "\r");
     talk.answer(

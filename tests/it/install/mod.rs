@@ -84,7 +84,8 @@ fn first_install_uses_existing_secrets() {
       <       "kind": "Secret",
       <       "metadata": {
       <         "annotations": {
-      <           "mqctl/image-tag": "4.3.6-management"
+      <           "mqctl/image-tag": "4.3.6-management",
+      <           "mqctl/profile": "Zm9ybWF0OiAxCm5hbWVzcGFjZTogcmFiYml0bXEK"
       <         },
       <         "labels": {
       <           "app.kubernetes.io/instance": "prodmq",
