@@ -144,7 +144,9 @@ fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option
 /// Reports the user `guest`. Its password is well known, and the built-in chart lets it log in from
 /// everywhere.
 fn guest(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Difference> {
-    if is_in_definitions(input, GUEST) || !users.iter().any(|user| user.name == GUEST) {
+    let is_wanted =
+        input.profile().credentials.username == GUEST || is_in_definitions(input, GUEST);
+    if is_wanted || !users.iter().any(|user| user.name == GUEST) {
         return None;
     }
 

@@ -221,14 +221,8 @@ fn finds_the_default_user_of_groundhog2k() {
     );
     let world = plain_helm::plain(&plain_helm::groundhog2k(&Value::Null));
     world.remove("cluster/secret.prodmq");
-    let run = world.run(&init).assert_exit(78);
-    run.assert_unchanged();
-    assert!(
-        run.stderr.contains(
-            "credentials.username  RabbitMQ lets this user log in only from the broker's own host"
-        ),
-        "{run}"
-    );
+    world.run(&init).assert_exit(0);
+    assert!(text(&world, FILE).contains("\n  username: guest "));
 }
 
 /// 1: such a key had no effect, and a profile must not contain it.
