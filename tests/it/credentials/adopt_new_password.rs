@@ -128,17 +128,22 @@ fn reinstalls_on_existing_volumes_with_new_secrets() {
     $ mqctl install prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
+      1  keeps     record the profile               a lost file can be restored
+      2  changes   helm install                     1 StatefulSet, 2 Services, 4 other objects
                    reuses existing volumes with their data: data-prodmq-0, data-prodmq-1, data-prodmq-2
-      2  changes   password of user                 changed through prodmq-0; open connections stay open
-      3  changes   Secret prodmq-mqctl-credentials  records that the brokers have the new password
-      4  waits     3 brokers booted                 up to 10m
-      5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-      6  changes   add queue members                to quorum queues and streams that have too few
-      7  reads     compare with profile             version, settings, plugins, volume size and address
+      3  changes   password of user                 changed through prodmq-0; open connections stay open
+      4  changes   Secret prodmq-mqctl-credentials  records that the brokers have the new password
+      5  waits     3 brokers booted                 up to 10m
+      6  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+      7  changes   add queue members                to quorum queues and streams that have too few
+      8  reads     compare with profile             version, settings, plugins, volume size and address
     ");
     let run = world.run(&INSTALL).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["upgrade", "exec", "apply", "annotate", "exec"], "{run}");
+    assert_eq!(
+        run.changing_verbs(),
+        ["patch", "upgrade", "exec", "apply", "annotate", "exec"],
+        "{run}"
+    );
     assert_ne!(assert_done(&world, &run)[0], COOKIE);
 }
 

@@ -142,6 +142,7 @@ pub fn bare(family: &Family) -> World {
     world.object("secret.prodmq", &Family::own_secret());
     world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, PASSWORD));
     let mut set = family.stateful_set("prodmq");
+    set["metadata"]["namespace"] = "rabbitmq".into();
     set["metadata"]["generation"] = 1.into();
     set["status"] = json!({"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 3});
     world.object("statefulset.prodmq", &set);

@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
-use crate::harness::plain_helm::{self, FILE, Family, bitnami, stable, text};
+use crate::harness::plain_helm::{FILE, bitnami, plain, stable, text};
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 const INIT: [&str; 3] = ["init", "prodmq", "--yes"];
@@ -23,13 +23,6 @@ fn change_stateful_set(world: &World, change: impl Fn(&mut Value)) {
     let mut set = serde_json::from_str(&text(world, "cluster/statefulset.prodmq")).unwrap();
     change(&mut set);
     world.object("statefulset.prodmq", &set);
-}
-
-/// A release of Helm alone, which a search of all namespaces finds.
-fn plain(family: &Family) -> World {
-    let world = plain_helm::plain(family);
-    change_stateful_set(&world, |set| set["metadata"]["namespace"] = "rabbitmq".into());
-    world
 }
 
 #[test]

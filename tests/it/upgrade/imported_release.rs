@@ -46,19 +46,20 @@ fn plan_explains_the_change_of_the_secret() {
     test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
     summary: 1 object changed, 1 object removed; 3 restarts, about 1m30s
 
-      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
-      2  changes   keep Secret prodmq    for pods that restart before the rollout
-      3  changes   helm upgrade          1 object changed, 1 object removed
+      1  keeps     record the profile    a lost file can be restored
+      2  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      3  changes   keep Secret prodmq    for pods that restart before the rollout
+      4  changes   helm upgrade          1 object changed, 1 object removed
                    ~ StatefulSet/prodmq
                        spec.template.spec.containers[rabbitmq].env[RABBITMQ_DEFAULT_PASS].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
                        spec.template.spec.containers[rabbitmq].env[RABBITMQ_ERL_COOKIE].valueFrom.secretKeyRef.name: prodmq -> prodmq-mqctl-credentials
                    - Secret/prodmq
                    livenessProbe.initialDelaySeconds: 600   a broker may wait 300 s for its peers, but the default probe kills it after 270 s
                    the pods restart to read cookie and password from Secret prodmq-mqctl-credentials instead of prodmq
-      4  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s
-      5  reads     login as user         also checks members, alarms and Erlang cookie of each broker
-      6  changes   delete Secret prodmq  the chart's own; no pod uses it any more
-      7  reads     compare with profile  version, settings, plugins, volume size and address
+      5  waits     3 brokers restarted   prodmq-2, prodmq-1, prodmq-0: one by one, even if a quorum needs it; about 1m30s
+      6  reads     login as user         also checks members, alarms and Erlang cookie of each broker
+      7  changes   delete Secret prodmq  the chart's own; no pod uses it any more
+      8  reads     compare with profile  version, settings, plugins, volume size and address
 
     forecast: expected problems, and how to prevent them
       EPHEMERAL  /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia is not on a volume: a broker loses its messages, queues and users when its pod restarts
@@ -105,6 +106,7 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
     forecast: EPHEMERAL: /opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia is not on a volume: a broker loses its messages, queues and users when its pod restarts; fix: values: {persistence: {enabled: true}}
     forecast: GRACE: a broker that needs more than 30 s to stop is killed, and loses messages that were not confirmed; fix: this chart has no value for it; use a chart that sets terminationGracePeriodSeconds to 120 or more
     forecast: PDB-DRAIN: no PodDisruptionBudget: draining nodes may stop all brokers at once; fix: kubectl TARGET create poddisruptionbudget prodmq --selector '' --max-unavailable 1
+       0.0s profile recorded
        0.0s Secret prodmq kept
        0.0s helm release upgraded
        0.0s (3 brokers become ready)
@@ -118,6 +120,7 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
         .map(|call| call.to_string().lines().next().unwrap().to_owned())
         .collect();
     assert_snapshot!(lines.join("\n"), @"
+    kubectl --context test --namespace rabbitmq patch secret prodmq-mqctl-credentials --type merge --patch-file /dev/stdin
     kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/outgoing-secrets=prodmq'
     kubectl --context test --namespace rabbitmq annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'
     helm upgrade --install prodmq profiles/../charts/stable-like --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
