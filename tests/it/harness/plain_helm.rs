@@ -142,6 +142,7 @@ pub fn bare(family: &Family) -> World {
     world.object("secret.prodmq", &Family::own_secret());
     world.object("runs-with", &objects::broker_credentials(Some(COOKIE), PASSWORD, PASSWORD));
     let mut set = family.stateful_set("prodmq");
+    set["metadata"]["namespace"] = "rabbitmq".into();
     set["metadata"]["generation"] = 1.into();
     set["status"] = json!({"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 3});
     world.object("statefulset.prodmq", &set);
@@ -151,6 +152,14 @@ pub fn bare(family: &Family) -> World {
 pub fn plain(family: &Family) -> World {
     let world = bare(family);
     answers(&world, family, &history(&[("deployed", &format!("rabbitmq-{}", family.version))]));
+    world
+}
+
+/// The values of this release do not show which chart it has.
+pub fn of_unknown_publisher() -> World {
+    let world = bare(&stable());
+    world.respond("helm get values * --all *", 0, "{}", "");
+    answers(&world, &stable(), &history(&[("deployed", "rabbitmq-6.18.2")]));
     world
 }
 
