@@ -2,6 +2,9 @@
 
 use crate::text::printable::one_line;
 
+/// The annotation of mqctl's Secret with the profile of the last change, in base64.
+pub const PROFILE: &str = "mqctl/profile";
+
 /// The annotation of mqctl's Secret that names the image tag whose brokers have booted on the
 /// volumes. The annotation `mqctl/image-tag` names the requested tag, which may be a typing error
 /// and may never have run.
@@ -71,6 +74,3 @@ mod tests {
         assert_eq!(Migration::read("a\nb").to, r"a\nb");
     }
 }
-
-/// The annotation of mqctl's Secret with the profile of the last change, in base64.
-pub const PROFILE: &str = "mqctl/profile";

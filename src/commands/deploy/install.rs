@@ -422,7 +422,7 @@ fn add_network_warnings(
     let adds_external_service = release.profile.expose.is_some() && state.external.is_none();
 
     if state.stateful_set.is_some() && (is_exposed_by_chart || adds_external_service) {
-        plan.warnings.extend(open_users::refuse(context, &release.target, state, &[])?);
+        plan.warnings.extend(open_users::refuse(context, release, state, &[])?);
     }
     plan.warnings.extend(network_policies::warning(context, change)?);
     Ok(())

@@ -93,7 +93,7 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
 
     require_can_change(&state, target)?;
     let mut plan = planner::expose(&input)?;
-    plan.warnings.extend(open_users::refuse(context, target, &state, &[])?);
+    plan.warnings.extend(open_users::refuse(context, &release, &state, &[])?);
     if profile.restricts_clients() {
         plan.warnings.push(Text::from(format!(
             "`networkPolicy.clients` may block these ports \

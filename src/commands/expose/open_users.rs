@@ -4,12 +4,12 @@ use anyhow::Result;
 
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::target::Target;
+use crate::profile::Release;
 use crate::rabbitmq::open_users;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
-use crate::text::Text;
 use crate::text::printable::one_line;
+use crate::text::{Text, mqctl};
 
 /// Asks a ready broker for users that anyone can log in as. Returns a warning if no broker answers.
 ///
@@ -17,10 +17,11 @@ use crate::text::printable::one_line;
 /// Such users exist, apart from `ignored`: exit 78, nothing changed.
 pub(crate) fn refuse(
     context: &Context,
-    target: &Target,
+    release: &Release,
     state: &ClusterState,
     ignored: &[&str],
 ) -> Result<Option<Text>> {
+    let Release { profile, target, .. } = release;
     let pod = state.ready().next();
     let mut users = None;
     if let Some(pod) = pod {
@@ -44,7 +45,9 @@ pub(crate) fn refuse(
         target.release,
         names.join(", ")
     );
-    let hint = if first == "guest" {
+    let hint = if *first == profile.credentials.username {
+        mqctl!["credentials", "rotate", profile.name].into()
+    } else if first == "guest" {
         target.exec_interactive(pod, &["rabbitmqctl", "delete_user", first]).into()
     } else {
         target

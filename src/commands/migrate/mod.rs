@@ -168,7 +168,7 @@ fn side_by_side(
         without_profile::check_users(context, &old, live, profile)?.iter().map(Text::from).collect()
     } else {
         // `OldRelease::import_purpose` decides about `guest`.
-        Vec::from_iter(open_users::refuse(context, &old.release.target, &old.state, &["guest"])?)
+        Vec::from_iter(open_users::refuse(context, old.release, &old.state, &["guest"])?)
     };
     let local = new.credentials(context, &mut old)?;
     let mut installation = install::prepare_for(

@@ -75,7 +75,7 @@ impl Volume {
         std::iter::once(self).chain(self.projected.iter().flat_map(|projected| &projected.sources))
     }
 
-    /// The name of the PersistentVolumeClaim, if the volume is one.
+    /// The name of the volume claim, if the volume is one.
     pub fn claim(&self) -> Option<&str> {
         self.other.get("persistentVolumeClaim")?["claimName"].as_str()
     }

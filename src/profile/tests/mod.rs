@@ -63,7 +63,7 @@ fn two_lines_are_a_valid_profile() {
         profile,
         Profile {
             discovered: None,
-            text: super::ProfileText::default(),
+            text: ProfileText::default(),
             name: "prodmq".to_owned(),
             path: PATH.into(),
             release: "prodmq".parse().unwrap(),
