@@ -62,8 +62,10 @@ start_vhost(Vhost) ->
 
 
 repair_queue(start, classic, Queue, _Job) ->
+    make_accessible(classic_folder(Queue)),
     is_alive(Queue) orelse start_classic_queue(Queue);
 repair_queue(start, quorum, Queue, Job) ->
+    [ make_accessible(Folder) || Folder <- quorum_folders(Queue) ],
     runs_here(quorum, Queue) orelse
     case ra:restart_server(quorum_queues, server(Queue, Job)) of
         ok -> ok;
@@ -126,18 +128,28 @@ empty_vhost(Vhost) ->
     start_vhost(Vhost).
 
 
-%% Source of the folder's name: RabbitMQ, `rabbit_classic_queue_index_v2`.
 empty_classic_queue(Queue) ->
+    set_aside(classic_folder(Queue)),
+    start_classic_queue(Queue).
+
+
+%% Source: RabbitMQ, `rabbit_classic_queue_index_v2`.
+classic_folder(Queue) ->
     {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
     <<Hash:128>> = erlang:md5([<<"queue">>, Vhost, Name]),
-    set_aside(filename:join([rabbit_vhost:msg_store_dir_path(Vhost), "queues", integer_to_list(Hash, 36)])),
-    start_classic_queue(Queue).
+    filename:join([rabbit_vhost:msg_store_dir_path(Vhost), "queues", integer_to_list(Hash, 36)]).
+
+
+%% The folder of this broker's member, if it has one.
+quorum_folders(Queue) ->
+    {Name, _} = amqqueue:get_pid(Queue),
+    [ ra_env:server_data_dir(quorum_queues, Id) || Id <- [ra_directory:uid_of(quorum_queues, Name)], Id =/= undefined ].
 
 
 %% RabbitMQ starts a member that it does not find as a new one.
 empty_quorum_queue(Queue, Job) ->
-    {Name, _} = Server = server(Queue, Job),
-    [ set_aside(ra_env:server_data_dir(quorum_queues, Id)) || Id <- [ra_directory:uid_of(quorum_queues, Name)], Id =/= undefined ],
+    Server = server(Queue, Job),
+    [ set_aside(Folder) || Folder <- quorum_folders(Queue) ],
     ra:force_delete_server(quorum_queues, Server),
 
     {resource, Vhost, queue, _} = amqqueue:get_name(Queue),

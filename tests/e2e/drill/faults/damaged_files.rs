@@ -2,6 +2,7 @@
 
 use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
+use crate::harness::environment::{Helm, MNESIA};
 use crate::harness::outage::{eval, halt};
 use crate::harness::setup::Setup;
 
@@ -56,6 +57,12 @@ pub(super) fn rows() -> Vec<Fault> {
             emptied: &["classic.mq-0"],
             ..Fault::new("the message store is destroyed", ONE_BROKER, destroy_store, "STOPPED-Q")
         },
+        Fault::new(
+            "a quorum queue is unreadable",
+            Setup::builtin(Helm::Four, MNESIA, 1),
+            |release| damage(release, "chmod 000 rabbit@*/quorum/*/2F*/config"),
+            "QQ-LEADERLESS",
+        ),
         Fault {
             evidence: &["schema.DAT", "give up the data of mq-2"],
             lost_volumes: &[2],
