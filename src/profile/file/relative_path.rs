@@ -27,6 +27,7 @@ pub(crate) fn relative_to_profile(profile: &Path, reference: &str) -> String {
     } else {
         let absolute = std::path::absolute(reference).unwrap_or_else(|_| PathBuf::from(reference));
         return in_same_checkout(profile, &absolute)
+            .filter(|_| !steps.contains(&Component::ParentDir))
             .unwrap_or_else(|| absolute.display().to_string());
     };
 

@@ -74,11 +74,13 @@ fn choose<'a>(
 ) -> Result<&'a Workload> {
     let command = &context.globals.command;
     let has_consent = context.globals.yes || context.globals.confirm.is_some();
+    // These leave the brokers running, and ask for the name before any loss.
+    let is_repair = matches!(command.as_str(), "recover" | "force-boot" | "restart");
     let titles: Vec<String> = candidates.iter().map(|workload| workload.title()).collect();
 
     let problem = match candidates {
         [only] if name.is_some() => return Ok(only),
-        [only] if !has_consent || profile::is_name_optional(command) => {
+        [only] if !has_consent || is_repair || profile::is_name_optional(command) => {
             output::print_status(format!("using the only release, {}", only.title()));
             return Ok(only);
         }

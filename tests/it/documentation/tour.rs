@@ -54,7 +54,8 @@ fn output_in_the_readme_is_an_excerpt_of_the_tour() {
     let excerpts = Page::read("README.md").stops();
     assert!(excerpts.len() >= 3);
     let mut tour = stops().into_iter();
-    for excerpt in excerpts {
+    // The example of `doctor` is about an outage, which the tour does not have.
+    for excerpt in excerpts.iter().filter(|excerpt| !excerpt.command.starts_with("mqctl doctor")) {
         let stop = tour.find(|stop| stop.command == excerpt.command).expect(&excerpt.command);
         excerpt.assert_shown(&stop.shown.join("\n"));
     }

@@ -319,7 +319,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
-    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_members:forget { "broker": "rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local" }
+    kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_members:forget {"broker":"rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local"}
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
