@@ -188,21 +188,7 @@ impl Ledger {
 
     /// Consumes a queue up to its last message, and compares that with the book.
     fn audit_queue(&self, pod: &str, queue: &str, last: u64, loss: &Loss) -> Result<(), String> {
-        let mut consumed = self.through(pod, async |channel| consume(channel, queue, last).await);
-
-        // On 3.10, a replica that has just started may deliver its newest messages only after the
-        // next one. Source: rabbitmq-server, pull request 9698.
-        if queue == STREAM && consumed.as_ref().is_ok_and(|consumed| !consumed.contains(&last)) {
-            println!("       {pod} has not delivered the end of the stream; publishing once more");
-            consumed = self.through(pod, async |channel| {
-                let options = BasicPublishOptions::default();
-                let properties = BasicProperties::default();
-                channel
-                    .basic_publish(EXCHANGE.into(), STREAM.into(), options, b"0", properties)
-                    .await?;
-                consume(channel, queue, last).await
-            });
-        }
+        let consumed = self.through(pod, async |channel| consume(channel, queue, last).await);
         let consumed =
             consumed.map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
 
