@@ -77,6 +77,8 @@ error_codes! {
     AppStopped = "APP-STOPPED",
     Maintenance = "MAINTENANCE",
     Listener = "LISTENER",
+    Loopback = "LOOPBACK",
+    VhostClosed = "VHOST-CLOSED",
     NoEndpoints = "NO-ENDPOINTS",
     MetadataStore = "METADATA-STORE",
     StreamCoordinator = "STREAM-COORDINATOR",

@@ -20,6 +20,12 @@ repair("metadata-log", Folder) ->
     cut_logs(files("coordination/*/*.wal", Folder), Folder);
 repair("segment", Folder) ->
     [ set_aside(File, Folder) || File <- files("{quorum,coordination}/*/*/*.segment", Folder), first_bytes(File) =/= <<"RASG">> ];
+repair("queue-index", Folder) ->
+    %% The journal of a queue refers to its segments, so all its files go together.
+    Damaged = [ File || File <- files("msg_stores/vhosts/*/queues/*/*.idx", Folder), not is_queue_index(File) ],
+    [ set_aside(Queue, Folder) || Queue <- lists:usort(lists:map(fun filename:dirname/1, Damaged)) ];
+repair("metadata-config", Folder) ->
+    [ write_metadata_config(Names, Folder) || Names <- files("coordination/*/names.dets", Folder) ];
 repair("hints", Folder) ->
     Tables = files("{quorum,coordination}/*/meta.dets", Folder) ++ files("msg_stores/vhosts/*/recovery.dets", Folder),
     [ set_aside(File, Folder) || File <- Tables, not is_table(File) ],
@@ -97,6 +103,42 @@ read_entry(Log, Offset, FileBytes) ->
         _ ->
             incomplete
     end.
+
+
+%% Each message is published, and may then be delivered and acknowledged. Source: RabbitMQ 3, `rabbit_queue_index`.
+is_queue_index(File) ->
+    {ok, Records} = file:read_file(File),
+    has_valid_records(Records, #{}).
+
+
+has_valid_records(<<1:1, _Persistent:1, Number:14, _:28/binary, Bytes:32, _:Bytes/binary, Rest/binary>>, StepsLeft) ->
+    has_valid_records(Rest, StepsLeft#{Number => 2});
+has_valid_records(<<1:1, _:15, Incomplete/binary>>, StepsLeft) ->
+    has_valid_records(Incomplete, StepsLeft);
+has_valid_records(<<1:2, Number:14, Rest/binary>>, StepsLeft) when map_get(Number, StepsLeft) > 0 ->
+    has_valid_records(Rest, StepsLeft#{Number := map_get(Number, StepsLeft) - 1});
+has_valid_records(Rest, _StepsLeft) ->
+    Rest =:= <<>>.
+
+
+%% The members and all metadata are in the log of the store, and not in this file. Source: rabbitmq/khepri, `khepri_cluster`.
+write_metadata_config(Names, Folder) ->
+    {ok, Table} = dets:open_file(names, [{file, Names}]),
+    [{_, Id}] = dets:lookup(Table, rabbitmq_metadata),
+    ok = dets:close(Table),
+
+    Member = {rabbitmq_metadata, list_to_atom(filename:basename(filename:dirname(Names)))},
+    Config = #{
+               id => Member,
+               uid => Id,
+               cluster_name => rabbitmq_metadata,
+               friendly_name => "RabbitMQ metadata store",
+               initial_members => [],
+               log_init_args => #{uid => Id},
+               machine => {module, khepri_machine, #{store_id => rabbitmq_metadata, member => Member}}
+              },
+    File = filename:join([filename:dirname(Names), binary_to_list(Id), "config"]),
+    has_one_term(File) orelse replace(File, io_lib:format("~p.~n", [Config]), Folder).
 
 
 %% A broker that has run with this image had all flags that it requires. It takes the others from its peers when it starts.

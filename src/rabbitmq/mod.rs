@@ -31,6 +31,7 @@ pub mod queues;
 pub mod serving;
 pub mod settings;
 pub mod shovels;
+pub(crate) mod streams;
 pub(crate) mod tls_login;
 pub mod users;
 pub mod versions;

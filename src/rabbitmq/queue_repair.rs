@@ -11,7 +11,7 @@ use crate::kube::target::Target;
 use crate::system::process::CommandOutput;
 
 /// A repair on one broker. The variants are in the order in which a plan needs them. Only those
-/// that empty something lose messages.
+/// that empty something, and those of damaged files, lose messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Repair {
@@ -23,6 +23,10 @@ pub enum Repair {
     ReloadMnesia,
     /// Starts the broker's member of the stream coordinator, or replaces one that has no data.
     StartCoordinator,
+    /// Lets the message stores of virtual hosts read their files again, without the damaged parts.
+    RepairStores,
+    /// Replaces members of streams that have a damaged file. The only member loses that file.
+    RepairStreams,
     StartVhosts,
     /// Sets the messages of virtual hosts aside that still do not run, and starts them without.
     EmptyVhosts,

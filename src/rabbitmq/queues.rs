@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::broker::{self, Function};
-use super::pod_of;
+use super::{pod_of, streams};
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::text::printable;
+use crate::text::{Text, printable};
 
 /// Ten thousand quorum queues take a minute to tell their counts.
 pub(super) const COUNT_LIMIT: Duration = Duration::from_secs(120);
@@ -188,6 +188,9 @@ pub struct ClusterQueues {
     /// Only in the answer to [`list`] and [`list_with_counts`].
     #[serde(default, skip_serializing)]
     pub vhosts_with_exclusive_queues: Vec<String>,
+    /// The version of the broker that answers; only in the same answers.
+    #[serde(default, skip_serializing)]
+    pub version: String,
 }
 
 impl ClusterQueues {
@@ -197,6 +200,12 @@ impl ClusterQueues {
         reports.max_by_key(|report| {
             (report.brokers.len(), report.running.len(), Reverse(report.queues.len()))
         })
+    }
+
+    /// The warning for a plan that gives streams new leaders.
+    pub(crate) fn stream_warning(&self) -> Option<Text> {
+        let can_elect = |queue: &Queue| queue.is_stream() && queue.members.len() > 1;
+        streams::new_leader_warning(&self.version).filter(|_| self.queues.iter().any(can_elect))
     }
 
     /// Returns the queues if the brokers in all these pods have answered.

@@ -145,6 +145,7 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
 
     let mut warnings = notes::warnings(change);
     warnings.extend(distribution::warnings(change));
+    warnings.extend(rollout::stream_warning(change));
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(masked_removal(change));
     warnings.extend(replaced_secrets::warnings(change));

@@ -8,9 +8,11 @@ use super::steps::replaced_secrets::next_stateful_set;
 use super::steps::{distribution, reconfigure};
 use crate::chart::ResourceNames;
 use crate::profile::Release;
+use crate::rabbitmq::streams;
 use crate::release::state::{BrokerPod, ClusterState};
 use crate::system::units::count;
 use crate::system::units::format_duration;
+use crate::text::Text;
 
 /// The shortest restart of a broker that a plan expects: stop, new pod and boot. 10 to 40 seconds
 /// were seen with small volumes.
@@ -84,6 +86,22 @@ pub(super) fn summarize(change: &ReleaseChange<'_>) -> String {
     booting.retain(|pod| !restarting.contains(pod));
     let duration = estimate_duration(change.state, restarting.len() + booting.len());
     format!("{}, {duration}", count(restarting.len(), "restart"))
+}
+
+/// The warning for a change that gives streams new leaders, by a restart or by other members.
+pub(super) fn stream_warning(change: &ReleaseChange<'_>) -> Option<Text> {
+    let running = change.statuses().count();
+    let restarts =
+        !restarting(change).is_empty() || !reconfigure::outdated_pods(change, true).is_empty();
+    let scales = change.opt_ins.scale || running != change.release.names.pods.len();
+    if !(scales || (restarts && running > 1)) {
+        return None;
+    }
+
+    let with_streams = change.statuses().filter(|status| status.has_streams);
+    with_streams
+        .filter_map(|status| status.version.as_deref())
+        .find_map(streams::new_leader_warning)
 }
 
 /// The pods that are missing or not ready, the highest ordinal first.

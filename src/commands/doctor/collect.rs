@@ -83,26 +83,11 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         objects.splice(0..0, kubectl::items(&reply));
     }
 
-    let mask_secrets = |text: &str| {
-        let text = secrets.redact(text);
-        match &state.secret {
-            Some(in_cluster) => in_cluster.redact(&text),
-            None => text,
-        }
-    };
-    let unready: Vec<&BrokerPod> =
-        state.pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
-    long_log::fetch_complete(
-        context,
-        &state.reachable(target),
-        &unready,
-        &mask_secrets,
-        &mut outputs.logs,
-    )?;
+    long_log::complete(context, target, &state, secrets, &mut outputs.logs)?;
     for logs in &mut outputs.logs {
         // Decoding joins lines. Afterwards their number no longer shows whether a log was cut.
         let whole_events = without_cut_events(logs, &pods, &names.container);
-        *logs = mask_secrets(&character_codes::long_log_as_text(&whole_events));
+        *logs = state.redact(secrets, &character_codes::long_log_as_text(&whole_events));
     }
 
     let now = context.tools.remember("time", Timestamp(context.now().as_second()));

@@ -13,7 +13,8 @@ use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::rabbitmq::log::stamp::{self, Stamp};
 use crate::rabbitmq::log::trusted::LOG_LINES;
-use crate::release::state::BrokerPod;
+use crate::release::state::{BrokerPod, ClusterState, PodState};
+use crate::system::secret::SecretStore;
 
 /// The maximum number of lines that are kept of one event, such as a crash report with the state of
 /// an Erlang process.
@@ -29,18 +30,23 @@ const BLOCK: usize = 64 << 10;
 /// Parts of lines that are not errors, but show how a run went. The rules and `LastRun` read them.
 const STEPS: &str = include_str!("log_steps.txt");
 
-/// Replaces the logs of these pods with the relevant lines of the complete logs, if there are more
-/// lines than were read.
+/// Replaces the logs of the pods that are not ready with the relevant lines of their complete logs,
+/// if there are more lines than were read.
 ///
 /// # Errors
 /// kubectl cannot be started.
-pub(crate) fn fetch_complete(
+pub(super) fn complete(
     context: &Context,
     target: &Target,
-    pods: &[&BrokerPod],
-    mask_secrets: &dyn Fn(&str) -> String,
+    state: &ClusterState,
+    secrets: &SecretStore,
     [current, previous]: &mut [String; 2],
 ) -> Result<()> {
+    let target = &state.reachable(target);
+    let pods: Vec<&BrokerPod> =
+        state.pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
+    let mask_secrets = &|text: &str| state.redact(secrets, text);
+
     for (log, is_previous) in [(current, false), (previous, true)] {
         let mut prefixes: Vec<String> =
             pods.iter().map(|pod| line_prefix(pod, &target.container)).collect();

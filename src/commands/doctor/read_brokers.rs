@@ -4,7 +4,7 @@
 use anyhow::Result;
 
 use super::probe_script::{script, script_for_vm};
-use super::unread;
+use super::{long_log, unread};
 use crate::chart::ResourceNames;
 use crate::commands::recover::evidence::broker_reading::BrokerReading;
 use crate::commands::recover::evidence::damage::Damage;
@@ -141,6 +141,7 @@ pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Resu
     if let Some(current_logs) = logs.first() {
         outputs.failed.extend(unread::logs_failure(current_logs, &pods, &names.container));
     }
+    long_log::complete(context, target, request.state, &SecretStore::default(), &mut outputs.logs)?;
 
     let mut brokers = parse_outputs(names, pods, &outputs);
     for broker in &mut brokers {

@@ -33,7 +33,7 @@ fn find_in(text: &str, of_clients: bool) -> Vec<Match> {
 /// Words such as "connection refused" mean something else outside the message of a registry.
 fn may_be_from(origin: Origin, line: &str) -> bool {
     let signs: &[&str] = match origin {
-        Origin::Registry => &["pull image", "pulling image", "ErrImage"],
+        Origin::Registry => &["pull image", "pulling image", "pull policy", "ErrImage"],
         Origin::Scheduler => &["nodes are available", "node(s)"],
         Origin::Claim => &["provision"],
         _ => return true,

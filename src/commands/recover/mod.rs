@@ -53,8 +53,8 @@ mod volume_reader;
 /// temporary helper pods. You confirm these first: at the prompt, with --yes or with --confirm
 /// RELEASE.
 ///
-/// If all brokers run, mqctl repairs queues, members and virtual hosts that do not. These repairs
-/// lose no message, unless you pass --empty-damaged.
+/// If all brokers run, mqctl repairs queues, members, virtual hosts and damaged files. The plan
+/// says if a repair can lose messages.
 ///
 /// The same command resumes an interrupted recovery. It also restores metadata that is missing
 /// after a failed upgrade to RabbitMQ 4.3.
@@ -98,7 +98,7 @@ pub struct RecoverArgs {
     pub no_helper_pods: bool,
     /// Start queues empty that cannot read their files and have no other copy
     ///
-    /// Applies to classic queues, their virtual hosts, and quorum queues with one member, while all
+    /// Applies to classic queues, their virtual hosts, and other queues with one member, while all
     /// brokers run. Their bindings stay, and so do the damaged files.
     #[arg(long, conflicts_with_all = ["strategy", "evidence_only", "abandon"])]
     pub empty_damaged: bool,

@@ -10,9 +10,13 @@ serving() ->
       inMaintenance => rabbit_maintenance:is_being_drained_local_read(node()),
       amqpPorts => configured_ports(rabbit),
       closedPorts => closed_ports(),
+      loopbackPorts => loopback_ports(),
+      vhosts => length(rabbit_vhost:list_names()),
+      closedVhosts => closed_vhosts(),
       metadataStore => raft_role(rabbitmq_metadata),
       streamCoordinator => raft_role(rabbit_stream_coordinator),
       unknownQueues => unknown_queues(),
+      damagedFiles => mqctl_files:damaged(),
       otherData => other_data()
      }.
 
@@ -56,6 +60,21 @@ closed_ports() ->
     %% A suspended listener has no port.
     Open = [ catch ranch:get_port(Listener) || {Listener, _} <- ranch_server:get_listener_sups() ],
     lists:usort(lists:flatmap(fun(Application) -> configured_ports(Application) end, Protocols)) -- Open.
+
+
+%% The ports that accept connections only from within the pod.
+loopback_ports() ->
+    Addresses = [ Address || {Listener, _} <- ranch_server:get_listener_sups(), {_, _} = Address <- [catch ranch:get_addr(Listener)] ],
+    lists:usort([ Port || {Host, Port} <- Addresses, is_loopback(Host) ]) -- [ Port || {Host, Port} <- Addresses, not is_loopback(Host) ].
+
+
+is_loopback({127, _, _, _}) -> true;
+is_loopback(Host) -> Host =:= {0, 0, 0, 0, 0, 0, 0, 1}.
+
+
+%% The virtual hosts whose limit allows no connection at all.
+closed_vhosts() ->
+    [ mqctl_text:from_bytes(Vhost) || {Vhost, Limits} <- rabbit_vhost_limit:list(), {<<"max-connections">>, 0} <- rabbit_data_coercion:to_proplist(Limits) ].
 
 
 configured_ports(Application) ->

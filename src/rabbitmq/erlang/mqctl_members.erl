@@ -156,7 +156,8 @@ restore_stream_coordinator() ->
         true ->
             ok;
         false when Others =:= [] ->
-            mqctl_errors:fail("no other broker runs the stream coordinator");
+            mqctl_versions:members() =:= [node()] orelse mqctl_errors:fail("no other broker runs the stream coordinator"),
+            mqctl_streams:replace_coordinator();
         false ->
             leave_stream_coordinator(element(2, hd(Others))),
             grow_stream_coordinator([node() | [ Broker || {_, Broker} <- Others ]])

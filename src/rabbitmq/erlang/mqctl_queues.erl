@@ -4,8 +4,8 @@
 %% the queues whose process does not answer.
 -module(mqctl_queues).
 
--export([list/1, report/2, all/0, shared/0, type/1, names/1, title/1, members/1, declared_size/1, counts/1]).
--export([is_impaired/2]).
+-export([list/1, report/2, all/0, shared/0, streams/0, type/1, names/1, title/1, members/1, declared_size/1, counts/1]).
+-export([is_impaired/2, has_opened_files/1]).
 
 -type queue() :: tuple().
 
@@ -14,7 +14,7 @@
 list(#{<<"withCounts">> := WithCounts}) ->
     {_Shared, Exclusive} = shared_and_exclusive(),
     Vhosts = lists:usort([ hd(names(Queue)) || Queue <- Exclusive ]),
-    maps:put(vhostsWithExclusiveQueues, Vhosts, report(all, WithCounts)).
+    maps:merge(report(all, WithCounts), #{vhostsWithExclusiveQueues => Vhosts, version => list_to_binary(rabbit_misc:version())}).
 
 
 %% Makes a fixed number of calls to each broker. Only the counts take a call for each queue.
@@ -103,9 +103,24 @@ role(stream, Queue, Processes) ->
     Writer = amqqueue:get_pid(Queue),
     Replica = {osiris_replica, amqqueue:get_name(Queue)},
     case Processes of
-        #{alive := #{Writer := _}} -> leader;
+        #{alive := #{Writer := _}} ->
+            case has_opened_files(Writer) of
+                true -> leader;
+                false -> down
+            end;
         #{streams := #{Replica := _}} -> follower;
         _ -> down
+    end.
+
+
+%% The writer of a stream opens its files after its start. If that fails, it ends before it answers, and the coordinator starts
+%% another one. A writer that is only slow counts as running.
+-spec has_opened_files(pid()) -> boolean().
+has_opened_files(Writer) ->
+    try gen:call(Writer, '$gen_call', get_reader_context, 500) of
+        {ok, _} -> true
+    catch
+        exit:Reason -> Reason =:= timeout
     end.
 
 
@@ -152,6 +167,13 @@ all() ->
 -spec shared() -> [queue()].
 shared() ->
     element(1, shared_and_exclusive()).
+
+
+%% On Mnesia, a stream has only its durable record until its coordinator has started it.
+-spec streams() -> [queue()].
+streams() ->
+    Queues = mqctl_versions:durable_queues(),
+    [ Queue || {Queue, rabbit_stream_queue} <- lists:zip(Queues, lists:map(fun amqqueue:get_type/1, Queues)) ].
 
 
 %% Calls no function of these modules for each queue, because the interpreter needs 50 microseconds for that.

@@ -19,6 +19,8 @@ repair(start_vhosts, Wanted, _Job) ->
     repair_vhosts(Wanted, fun(Vhost) -> start_vhost(Vhost) end);
 repair(empty_vhosts, Wanted, _Job) ->
     repair_vhosts(Wanted, fun(Vhost) -> rabbit_vhost_sup_sup:is_vhost_alive(Vhost) orelse empty_vhost(Vhost) end);
+repair(repair_stores, Wanted, _Job) ->
+    repair_vhosts(Wanted, fun(Vhost) -> repair_store(Vhost) end);
 repair(end_maintenance, _Wanted, _Job) ->
     attempt(node(), fun() -> ok = rabbit_maintenance:revive() end);
 repair(open_listeners, _Wanted, _Job) ->
@@ -53,7 +55,7 @@ attempt(Name, Repair) ->
 
 
 start_vhost(Vhost) ->
-    make_accessible(rabbit_vhost:msg_store_dir_path(Vhost)),
+    mqctl_files:make_accessible(rabbit_vhost:msg_store_dir_path(Vhost)),
     case rabbit_vhost_sup_sup:start_vhost(Vhost) of
         {ok, _} -> ok;
         {error, {already_started, _}} -> ok;
@@ -62,19 +64,22 @@ start_vhost(Vhost) ->
 
 
 repair_queue(start, classic, Queue, _Job) ->
-    make_accessible(classic_folder(Queue)),
+    mqctl_files:make_accessible(mqctl_files:classic_folder(Queue)),
     is_alive(Queue) orelse start_classic_queue(Queue);
 repair_queue(start, quorum, Queue, Job) ->
-    [ make_accessible(Folder) || Folder <- quorum_folders(Queue) ],
+    [ mqctl_files:make_accessible(Folder) || Folder <- mqctl_files:quorum_folders(Queue) ],
     runs_here(quorum, Queue) orelse
     case ra:restart_server(quorum_queues, server(Queue, Job)) of
         ok -> ok;
         {error, name_not_registered} -> mqctl_errors:fail("the member has no data");
         Error -> exit(Error)
     end;
-repair_queue(start, stream, _Queue, _Job) ->
+repair_queue(repair_streams, stream, Queue, Job) ->
+    repair_stream(Queue, Job);
+repair_queue(start, stream, Queue, _Job) ->
     %% The coordinator starts the members of streams.
-    [ catch ra:restart_server(coordination, {rabbit_stream_coordinator, Broker}) || Broker <- [node() | nodes()] ];
+    [ catch ra:restart_server(coordination, {rabbit_stream_coordinator, Broker}) || Broker <- [node() | nodes()] ],
+    is_pid(whereis(rabbit_stream_coordinator)) andalso mqctl_streams:announce(Queue);
 repair_queue(empty, classic, Queue, _Job) ->
     is_alive(Queue) orelse empty_classic_queue(Queue);
 repair_queue(empty, quorum, Queue, Job) ->
@@ -83,6 +88,11 @@ repair_queue(empty, quorum, Queue, Job) ->
     %% A member that was just started ends when it reaches the damage.
     soon(fun() -> not runs_here(quorum, Queue) orelse has_leader(quorum, Queue) end, Job),
     runs_here(quorum, Queue) orelse empty_quorum_queue(Queue, Job);
+repair_queue(empty, stream, Queue, Job) ->
+    mqctl_queues:members(Queue) =:= [node()] orelse mqctl_errors:fail("the stream has other members"),
+    mqctl_health:raft_role(rabbit_stream_coordinator) =:= leader orelse mqctl_errors:fail("the stream coordinator does not run"),
+    soon(fun() -> is_alive(Queue) end, Job) orelse
+    mqctl_streams:while_stopped(Queue, fun() -> mqctl_files:set_aside(mqctl_files:stream_folder(Queue)) end);
 repair_queue(elect, quorum, Queue, Job) ->
     ra:trigger_election(server(Queue, Job));
 repair_queue(elect, stream, Queue, Job) ->
@@ -124,32 +134,19 @@ repair_queue(add, stream, Queue, #{broker := Broker} = Job) ->
 
 
 empty_vhost(Vhost) ->
-    set_aside(rabbit_vhost:msg_store_dir_path(Vhost)),
+    mqctl_files:set_aside(rabbit_vhost:msg_store_dir_path(Vhost)),
     start_vhost(Vhost).
 
 
 empty_classic_queue(Queue) ->
-    set_aside(classic_folder(Queue)),
+    mqctl_files:set_aside(mqctl_files:classic_folder(Queue)),
     start_classic_queue(Queue).
-
-
-%% Source: RabbitMQ, `rabbit_classic_queue_index_v2`.
-classic_folder(Queue) ->
-    {resource, Vhost, queue, Name} = amqqueue:get_name(Queue),
-    <<Hash:128>> = erlang:md5([<<"queue">>, Vhost, Name]),
-    filename:join([rabbit_vhost:msg_store_dir_path(Vhost), "queues", integer_to_list(Hash, 36)]).
-
-
-%% The folder of this broker's member, if it has one.
-quorum_folders(Queue) ->
-    {Name, _} = amqqueue:get_pid(Queue),
-    [ ra_env:server_data_dir(quorum_queues, Id) || Id <- [ra_directory:uid_of(quorum_queues, Name)], Id =/= undefined ].
 
 
 %% RabbitMQ starts a member that it does not find as a new one.
 empty_quorum_queue(Queue, Job) ->
     Server = server(Queue, Job),
-    [ set_aside(Folder) || Folder <- quorum_folders(Queue) ],
+    [ mqctl_files:set_aside(Folder) || Folder <- mqctl_files:quorum_folders(Queue) ],
     ra:force_delete_server(quorum_queues, Server),
 
     {resource, Vhost, queue, _} = amqqueue:get_name(Queue),
@@ -157,27 +154,31 @@ empty_quorum_queue(Queue, Job) ->
     ra:trigger_election(Server).
 
 
-%% Lets the owner read and write all below a path. Fails for a file of another owner: it is not damaged, and must stay.
-make_accessible(Path) ->
-    case file:read_link_info(Path) of
-        {ok, {file_info, _, Type, Access, _, _, _, Mode, _, _, _, _, _, _}} when Type =/= symlink ->
-            Access =:= read_write orelse file:change_mode(Path, Mode bor 8#700) =:= ok orelse
-            mqctl_errors:fail("the broker may not use ~ts; correct its owner, and nothing is lost", [Path]),
-            [ make_accessible(filename:join(Path, Name)) || {ok, Names} <- [file:list_dir(Path)], Name <- Names ];
+%% A member with peers is replaced. The only member keeps what is intact.
+repair_stream(Stream, Job) ->
+    Files = [ File || {File, _Fault} <- mqctl_files:damaged_in_stream(Stream) ],
+    case mqctl_queues:members(Stream) of
+        _ when Files =:= [] ->
+            ok;
+        [_] ->
+            Segments = lists:usort(lists:map(fun filename:rootname/1, Files)),
+            mqctl_streams:while_stopped(Stream, fun() -> [ mqctl_stream_files:repair(Segment) || Segment <- Segments ] end);
         _ ->
-            ok
+            [ mqctl_files:keep_copy(File) || File <- Files ],
+            [ repair_queue(Step, stream, Stream, Job) || Step <- [delete, add] ]
     end.
 
 
-set_aside(Folder) ->
-    make_accessible(Folder),
-    Time = integer_to_list(erlang:system_time(second)),
-    Copy = filename:join([filename:dirname(mqctl_versions:data_folder()), "mqctl-copy-of-damaged-files", Time, filename:basename(Folder)]),
-    ok = filelib:ensure_dir(Copy),
-    case file:rename(Folder, Copy) of
-        ok -> ok;
-        {error, enoent} -> ok
-    end.
+%% After a crash, the store reads all its files again, and the queues drop the messages that it has not found.
+repair_store(Vhost) ->
+    [ mqctl_files:make_accessible(File) || {File, forbidden} <- mqctl_files:damaged_in_store(Vhost) ],
+    Files = [ File || {File, damaged} <- mqctl_files:damaged_in_store(Vhost) ],
+    [ mqctl_files:keep_copy(File) || File <- Files, filelib:is_file(File) ],
+
+    Store = fun() -> rabbit_vhost_msg_store:vhost_store_pid(Vhost, msg_store_persistent) end,
+    Old = Store(),
+    HasRestarted = fun() -> start_vhost(Vhost), is_pid(Store()) andalso Store() =/= Old andalso ok end,
+    Files =/= [] andalso exit(Old, kill) andalso mqctl_errors:retry(HasRestarted, 1200).
 
 
 %% The same calls as in the boot of a broker after a crash: the queue checks its files.
@@ -237,7 +238,8 @@ is_stored(Queue) ->
 
 is_alive(Queue) ->
     Pid = leader(Queue),
-    is_pid(Pid) andalso rpc:call(node(Pid), erlang, is_process_alive, [Pid], 5000) =:= true.
+    is_pid(Pid) andalso rpc:call(node(Pid), erlang, is_process_alive, [Pid], 5000) =:= true andalso
+    (mqctl_queues:type(Queue) =/= stream orelse mqctl_queues:has_opened_files(Pid)).
 
 
 runs_here(quorum, Queue) ->

@@ -134,7 +134,7 @@ totals(true) ->
         {Ready, Unacked} = lists:unzip(Metrics),
         #{
           queues => length(Queues),
-          hasStreams => lists:member(rabbit_stream_queue, Types),
+          hasStreams => mqctl_queues:streams() =/= [],
           leaders => length([ Queue || Queue <- Queues, (catch amqqueue:qnode(Queue)) =:= node() ]),
           countable => length([ Type || Type <- Types, lists:member(Type, WithMetrics) ]),
           counted => length(Metrics),

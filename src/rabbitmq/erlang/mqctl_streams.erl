@@ -1,7 +1,7 @@
-%% Keeps the messages of streams when most of their members have lost their volumes.
+%% Keeps the messages of streams when most of their members have lost their volumes, or their coordinator has lost its data.
 -module(mqctl_streams).
 
--export([shrink/1, verify/1]).
+-export([shrink/1, verify/1, replace_coordinator/0, announce/1, while_stopped/2]).
 
 
 %% Makes the streams run without the `lost` brokers, and notes how far each stream reaches.
@@ -64,7 +64,7 @@ verify(_Input) ->
             {error, enoent} -> #{}
         end,
 
-    case [ Stream || Stream <- streams(), {ok, Offset} <- [maps:find(id(Stream), Noted)], last_offset(Stream) < Offset ] of
+    case [ Stream || Stream <- mqctl_queues:streams(), {ok, Offset} <- [maps:find(id(Stream), Noted)], last_offset(Stream) < Offset ] of
         [] ->
             file:delete(offsets_file()),
             ok;
@@ -74,12 +74,42 @@ verify(_Input) ->
     end.
 
 
-streams() ->
-    [ Queue || Queue <- mqctl_queues:all(), mqctl_queues:type(Queue) =:= stream ].
+%% Gives the only broker a new coordinator. The old one had nothing but the list of the streams and their members.
+-spec replace_coordinator() -> ok.
+replace_coordinator() ->
+    Id = rabbit_stream_coordinator,
+    [ mqctl_files:set_aside(ra_env:server_data_dir(coordination, Old)) || Old <- [ra_directory:uid_of(coordination, Id)], Old =/= undefined ],
+    catch ra:force_delete_server(coordination, {Id, node()}),
+    lists:foreach(fun(Stream) -> announce(Stream) end, mqctl_queues:streams()).
+
+
+%% Tells the coordinator of a stream that it does not know. Only for a stream with one member: a new coordinator would let the
+%% first member lead, and the others would cut their files to match.
+-spec announce(tuple()) -> term().
+announce(Stream) ->
+    IsUnknown = not is_pid(whereis(rabbit_stream_coordinator)) orelse rabbit_stream_coordinator:members(id(Stream)) =:= {error, not_found},
+    IsUnknown andalso mqctl_versions:member_brokers(Stream) =:= [node()] andalso
+    (catch rabbit_stream_coordinator:new_stream(Stream, node())).
+
+
+%% Runs the work while the only member of a stream is stopped. Otherwise the coordinator would start it again within
+%% milliseconds. No other stream of this coordinator can start meanwhile.
+-spec while_stopped(tuple(), fun(() -> Result)) -> Result.
+while_stopped(Stream, Work) ->
+    {ok, _, Coordinator} = ra:members({rabbit_stream_coordinator, node()}),
+    ok = sys:suspend(Coordinator),
+    try
+        %% A start may be under way.
+        timer:sleep(1000),
+        ok = osiris_server_sup:stop_child(node(), id(Stream)),
+        Work()
+    after
+        sys:resume(Coordinator)
+    end.
 
 
 surviving(Lost) ->
-    [ Stream || Stream <- streams(), mqctl_versions:member_brokers(Stream) -- Lost =/= [] ].
+    [ Stream || Stream <- mqctl_queues:streams(), mqctl_versions:member_brokers(Stream) -- Lost =/= [] ].
 
 
 %% The id changes if a client deletes a stream and declares it again.

@@ -23,7 +23,7 @@ pub(crate) static START: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"log handlers are now ACTIVE|Starting RabbitMQ [0-9]"));
 
 /// Lines that report the end of a start, the most informative first.
-static ENDS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
+static ENDS: LazyLock<[Regex; 4]> = LazyLock::new(|| {
     [
         pattern(r"(Error|Exception) during startup|^Error description:"),
         pattern(r"required feature flag not enabled|unsupported; aborting"),
@@ -33,6 +33,8 @@ static ENDS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
              |Runtime terminating during boot\
              |init terminating in do_boot",
         ),
+        // The message store then waits for ever for the process that has crashed (seen on 3.10.8).
+        pattern(r"\{rabbit_queue_index,(parse_segment_entries|add_segment_relseq_entry),"),
     ]
 });
 /// A function in a stack trace, such as `rabbit:start_it/1, line 458` or `init:do_boot/3`.
@@ -41,6 +43,9 @@ static STACK: LazyLock<Regex> =
 /// Erlang's reports about a process that ended. They only repeat the reason and print the state of
 /// the process.
 static REPORT: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(crasher:|supervisor:|\*\* )"));
+
+/// The bytes of a file or a message in a crash report. They tell a reader nothing.
+static LONG_BINARY: LazyLock<Regex> = LazyLock::new(|| pattern(r"<<([0-9]+,){32}[0-9,]*(>>)?"));
 
 /// A line of a log, without its stamp.
 struct Line<'a> {
@@ -199,7 +204,7 @@ fn whole_event(lines: &[Line<'_>], start: usize) -> String {
         .filter(|text| !is_decoration(text))
         .take(LONGEST_TERM)
         .fold(String::new(), append);
-    shortened(text)
+    shortened(&text)
 }
 
 /// Returns a line together with the lines on which its Erlang term continues. The Erlang VM may
@@ -229,7 +234,7 @@ fn whole_term(lines: &[Line<'_>], start: usize) -> String {
         text = append(text, line.text);
         term.read(line.text);
     }
-    shortened(text)
+    shortened(&text)
 }
 
 /// How much of an Erlang term has been read. Each line is read only once, because a crash dump has
@@ -270,7 +275,8 @@ fn append(mut text: String, line: &str) -> String {
     text + line
 }
 
-fn shortened(text: String) -> String {
+fn shortened(text: &str) -> String {
+    let text = LONG_BINARY.replace_all(text, "<<…>>").into_owned();
     match text.char_indices().nth(LONGEST_REASON) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,

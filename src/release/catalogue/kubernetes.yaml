@@ -6,7 +6,7 @@
   origin: pasted
   patterns:
     - Unable to connect to the server
-    - Kubernetes cluster unreachable
+    - '[Kk]ubernetes cluster unreachable'
     - was refused - did you specify
   fix: check the network and the kubeconfig
   risk: none
@@ -21,7 +21,7 @@
     - context was not found
   run: kubectl config get-contexts
   risk: none
-  source: Kubernetes documentation, Troubleshooting kubectl
+  source: client-go, `tools/clientcmd`
   example: 'error: context "prod" does not exist'
 
 - cause: you lack a permission in the cluster
@@ -51,7 +51,7 @@
     - because it is being terminated
   fix: wait until it is gone, or use another namespace
   risk: the deletion includes the volume claims
-  source: Kubernetes documentation, Namespaces
+  source: Kubernetes, the admission plugin `NamespaceLifecycle`
   example: unable to create new content in namespace shop because it is being terminated
 
 - cause: a quota rejects an object
@@ -197,7 +197,7 @@
   run: kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations
   remark: names the Service behind {key}, which does not answer
   risk: none
-  source: Kubernetes documentation, Admission Control
+  source: Kubernetes, `k8s.io/apiserver/pkg/util/webhook`
   example: 'Internal error occurred: failed calling webhook "policy.example.com": connect: connection refused'
 
 - cause: the pod's service account does not exist
@@ -207,7 +207,7 @@
     - serviceaccount "[^"]+" not found
   run: mqctl upgrade {name}
   risk: none
-  source: Kubernetes documentation, Admission Control
+  source: Kubernetes, `plugin/pkg/admission/serviceaccount`
   example: 'error looking up service account shop/q: serviceaccount "q" not found'
 
 - cause: no node has enough free {resource}
@@ -268,7 +268,7 @@
   run: kubectl describe nodes
   remark: shows the node with the condition {taint}
   risk: none
-  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  source: Kubernetes, `pkg/scheduler/framework/plugins`, until kubernetes/kubernetes pull request 134740
   example: '0/3 nodes are available: 3 node(s) had untolerated taint {node.kubernetes.io/disk-pressure: }.'
 
 - cause: each broker demands a node of its own
@@ -327,7 +327,7 @@
   remark: prints the exact fix
   computed: toleration
   risk: none
-  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  source: Kubernetes, `pkg/scheduler/framework/plugins`, until kubernetes/kubernetes pull request 134740
   example: '0/3 nodes are available: 3 node(s) had untolerated taint {dedicated: database}.'
 
 - cause: the pod's volume claim is missing or is being deleted
@@ -347,7 +347,7 @@
     - 'nodes are available: '
   run: kubectl describe pod {pod}
   risk: none
-  source: Kubernetes, `pkg/scheduler/framework/plugins`
+  source: Kubernetes, `pkg/scheduler/framework/types.go`
   example: '0/3 nodes are available: 3 node(s) had untolerated taint(s).'
 
 - cause: the storage has no room for the volume
@@ -358,7 +358,7 @@
   fix: free space in the storage behind the StorageClass, or delete the pending claim and take a smaller `storage.size`
   run: mqctl upgrade {name}
   risk: none
-  source: Kubernetes documentation, Persistent Volumes
+  source: kubernetes-csi/external-provisioner pull request 675; kadalu/kadalu issue 1066
   example: 'failed to provision volume with StorageClass "fast": rpc error: code = ResourceExhausted'
 
 - cause: the registry limits the number of pulls
@@ -382,7 +382,7 @@
   fix: use an `image` for the architecture of the nodes
   run: mqctl upgrade {name}
   risk: none
-  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  source: containerd, `core/images`
   example: 'Failed to pull image "rabbitmq:4": no match for platform in manifest: not found'
 
 - cause: the node does not trust the registry's certificate
@@ -393,7 +393,7 @@
     - certificate
   fix: add the registry's certificate authority to the container runtime of each node
   risk: none
-  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  source: Go, `crypto/x509`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": x509: certificate signed by unknown authority'
 
 - cause: the node cannot reach the registry
@@ -404,7 +404,7 @@
     - connection refused|no route to host|connection reset
   setting: 'image: {repository: REGISTRY/rabbitmq}'
   risk: none
-  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  source: Go, `net` and `net/http`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": dial tcp: lookup hub.example.com: no such host'
 
 - cause: the node lacks the image, and may not pull it
@@ -412,12 +412,13 @@
   origin: registry
   patterns:
     - ErrImageNeverPull
+    - is not present with pull policy of Never
   fix: set the pull policy `IfNotPresent`
   run: mqctl doctor {name}
   remark: prints the exact fix
   computed: pull-policy
   risk: none
-  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  source: kubelet, `pkg/kubelet/images`
   example: 'Error: ErrImageNeverPull'
 
 - cause: the node's disk has no room for the image
@@ -427,7 +428,7 @@
     - no space left on device
   fix: delete unused images on the node, or enlarge its disk
   risk: none
-  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  source: Linux, `ENOSPC`, in the container runtime
   example: 'Failed to pull image "rabbitmq:4": write /var/lib/containerd/data: no space left on device'
 
 - cause: the registry demands a login
@@ -442,17 +443,18 @@
   computed: pull-secret
   risk: none
   source: containerd, `remotes/docker`; Kubernetes documentation, Images
-  example: 'Failed to pull image "rabbitmq:4": unexpected status: 401 Unauthorized'
+  example: 'Failed to pull image "rabbitmq:4": unexpected status from HEAD request to https://hub.example.com/v2/rabbitmq/manifests/4: 401 Unauthorized'
 
 - cause: the image cannot be pulled
   code: IMG
   origin: pasted
   patterns:
     - ImagePullBackOff|ErrImagePull|Failed to pull image
+    - Back-off pulling image
   fix: correct `image` in the profile
   run: mqctl install {name}
   risk: none
-  source: containerd, `remotes/docker`; Kubernetes documentation, Images
+  source: kubelet, `pkg/kubelet/images`
   example: 'Failed to pull image "rabbitmq:4": not found'
 
 - cause: Kubernetes cannot confirm that its user is not root
@@ -465,7 +467,7 @@
   remark: prints the exact fix
   computed: numeric-user
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
+  source: kubelet, `pkg/kubelet/kuberuntime`
   example: container has runAsNonRoot and image will run as root
 
 - cause: a Secret that it needs does not exist
@@ -476,7 +478,7 @@
     - references non-existent secret key
   run: mqctl recover {name}
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
+  source: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/secret`
   example: 'Error: secret "q-rabbitmq" not found'
 
 - cause: the Secret {secret} has no key `{key}`
@@ -486,7 +488,7 @@
     - couldn't find key (?<key>\S+) in Secret (?<secret>\S+)
   run: mqctl upgrade {name}
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
+  source: kubelet, `pkg/kubelet/kubelet_pods.go`
   example: 'Error: couldn''t find key password in Secret shop/q'
 
 - cause: the ConfigMap `{key}` does not exist
@@ -496,7 +498,7 @@
     - configmap "(?<key>[^"]+)" not found
   run: mqctl upgrade {name}
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
+  source: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/configmap`
   example: 'MountVolume.SetUp failed for volume "conf" : configmap "q" not found'
 
 - cause: its volume is still attached to another node
@@ -504,12 +506,13 @@
   origin: pod
   patterns:
     - Multi-Attach error for volume
+    - Waiting for detach for volume
   fix: detach it from that node
   run: mqctl doctor {name}
   remark: prints the exact fix
   computed: detach-volume
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
+  source: Kubernetes, `pkg/controller/volume/attachdetach`; kubernetes/kubernetes pull request 138837
   example: Multi-Attach error for volume "pvc-1" Volume is already exclusively attached to one node
 
 - cause: the file system of its volume is damaged
@@ -542,8 +545,8 @@
   run: kubectl get volumeattachments
   remark: shows the node that has the volume
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
-  example: 'Unable to attach or mount volumes: unmounted volumes=[data]: timed out waiting for the condition'
+  source: kubelet, `pkg/kubelet/kubelet.go` and `pkg/kubelet/volumemanager`
+  example: 'Unable to attach or mount volumes: unmounted volumes=[data], unattached volumes=[data], failed to process volumes=[]: timed out waiting for the condition'
 
 - cause: its init container {key} fails
   code: NOT-READY
@@ -552,7 +555,7 @@
     - '^init container (?<key>\S+) failed'
   run: kubectl logs {pod} --container {key}
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
+  source: mqctl, from the pod's `status.initContainerStatuses`
   example: 'init container chown failed: Error, exit code 1'
 
 - cause: the network of its node does not work
@@ -563,19 +566,19 @@
   run: kubectl get pods --all-namespaces --field-selector spec.nodeName={node}
   remark: shows whether its network plugin runs
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
-  example: 'Failed to create pod sandbox: rpc error: failed to setup network for sandbox'
+  source: kubelet, `pkg/kubelet/kuberuntime`; containerd, `internal/cri/server`
+  example: 'Failed to create pod sandbox: rpc error: code = Unknown desc = failed to setup network for sandbox'
 
 - cause: its image does not contain the program that the chart starts
   code: NOT-READY
   origin: pod
   patterns:
     - OCI runtime create failed.* exec
-    - executable file not found
+    - 'executable file (`[^`]+` )?not found'
   fix: use an `image` that is made for this chart
   run: mqctl upgrade {name}
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
+  source: containerd, `cmd/containerd-shim-runc-v2`; opencontainers/runc issue 4713; containers/crun issue 1664
   example: 'exec: "bash": executable file not found in $PATH'
 
 - cause: its volume cannot be mounted
@@ -588,7 +591,7 @@
   remark: prints the exact fix
   computed: describe-volume
   risk: none
-  source: kubelet, `kuberuntime` and `volumemanager`
+  source: Kubernetes, `pkg/volume/util/operationexecutor`
   example: 'AttachVolume.Attach failed for volume "pvc-1" : rpc error: code = Internal'
 
 - cause: its node lacked {resource} and evicted it
@@ -642,7 +645,7 @@
   fix: free {resource} there
   run: kubectl describe node {node}
   risk: an evicted broker with a local volume stays away until then
-  source: Kubernetes documentation, Node-pressure Eviction
+  source: kubelet, `pkg/kubelet/eviction`
   example: 'Attempting to reclaim ephemeral-storage'
 
 - cause: has a full disk, although it has deleted unused images
@@ -701,5 +704,5 @@
   fix: give the probe more time than a boot takes
   run: mqctl doctor {name}
   risk: none
-  source: Kubernetes documentation, Configure Probes
+  source: kubelet, `pkg/kubelet/kuberuntime`
   example: Container rabbitmq failed liveness probe, will be restarted

@@ -148,7 +148,10 @@ pub enum FileKind {
     /// `meta.dets` and `recovery.dets`, which only shorten a start.
     Hints,
     MemberList,
+    MetadataConfig,
     MetadataLog,
+    /// The index of a classic queue in the format of RabbitMQ 3.
+    QueueIndex,
     QueueLog,
     Segment,
 }

@@ -199,7 +199,7 @@
   source: rabbitmq-server issue 6659
   example: Unable to recover vhost <<"/">> data. Reason {badmatch,{error,not_found}}
 
-- cause: a quorum queue cannot read its files below quorum/
+- cause: a quorum queue or the stream coordinator cannot read its files
   code: QQ-LEADERLESS
   origin: state
   patterns:

@@ -130,6 +130,30 @@
   source: seen with RabbitMQ 3.10.8 and 4.2.5
   example: error:{case_clause,{ok,[]}} rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0, line 1217
 
+- cause: the index of a classic queue, a file msg_stores/vhosts/*/queues/*/*.idx, is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - '\{rabbit_queue_index,(parse_segment_entries|add_segment_relseq_entry),'
+  run: mqctl recover {name}
+  computed: recover-damaged
+  file: queue-index
+  risk: the messages of this queue are lost
+  source: seen with RabbitMQ 3.10.8
+  example: '** {function_clause,[{rabbit_queue_index,parse_segment_entries,[<<29,109,164>>,false]}]}'
+
+- cause: the file coordination/*/*/config of its metadata store is damaged
+  code: DAMAGED-DATA
+  origin: start
+  patterns:
+    - 'exit:\{error,\{[0-9]+,(erl_parse|erl_scan|file_io_server),.* rabbit_khepri:setup/'
+  run: mqctl recover {name}
+  computed: recover-damaged
+  file: metadata-config
+  risk: none; mqctl writes the file again
+  source: seen with RabbitMQ 4.0.5
+  example: 'Exception during startup: exit:{error,{0,erl_parse,["syntax error before: ",[]]}} rabbit_khepri:setup/1, line 283'
+
 - cause: the index of a classic queue below msg_stores/vhosts/*/queues/ is damaged
   code: DAMAGED-DATA
   origin: start

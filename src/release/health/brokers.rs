@@ -2,11 +2,13 @@
 
 use super::{ExpectedHealth, Health};
 use crate::error::code::ErrorCode;
-use crate::rabbitmq::serving::{OtherData, Serving};
+use crate::kube::target::Target;
+use crate::rabbitmq::serving::{DamagedFile, OtherData, Serving};
 use crate::rabbitmq::{BrokerStatus, alarm};
 use crate::release::finding::{Finding, pods_do, with_remark};
 use crate::release::state::PodState;
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
+use crate::system::units::named;
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
 use crate::ui::output::format_bytes;
@@ -111,6 +113,54 @@ impl<'a> Health<'a> {
         Some(finding)
     }
 
+    /// A sidecar may be a proxy that passes connections on to such a listener.
+    pub(super) fn loopback_listeners(&self) -> Option<Finding> {
+        let mut pods = self.pods_where(|serving| {
+            let is_loopback = |port| serving.loopback_ports.contains(port);
+            !serving.amqp_ports.is_empty() && serving.amqp_ports.iter().all(is_loopback)
+        });
+        pods.retain(|pod| self.pod(pod).is_some_and(|pod| pod.object.spec.containers.len() <= 1));
+        if pods.is_empty() {
+            return None;
+        }
+
+        let title = format!("{} only on localhost", pods_do(&pods, "listens", "listen"));
+        let finding = Finding::error(ErrorCode::Loopback, title)
+            .subjects(pods)
+            .evidence("each listener for AMQP has a loopback address, which no other pod reaches")
+            .fix(mqctl!["doctor", self.expected.profile]);
+        Some(finding)
+    }
+
+    /// A single closed virtual host may be on purpose, so only the last one is a problem here.
+    pub(super) fn no_open_vhost(&self) -> Option<Finding> {
+        self.serving()
+            .find_map(|(pod, serving)| closed_vhosts(self.target, pod, serving))
+            .filter(Finding::is_error)
+    }
+
+    /// One finding for each broker.
+    pub(super) fn damaged_files(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (pod, Serving { damaged_files, .. }) in self.serving() {
+            let Some(first) = damaged_files.first() else { continue };
+            let describe = |file: &DamagedFile| {
+                let fault = if file.is_forbidden { "may not be read" } else { "is damaged" };
+                format!("{} {fault}", one_line(&file.path))
+            };
+
+            let title = format!("{pod} cannot read messages of {}", first.owner());
+            let risk = damaged_files.iter().find_map(DamagedFile::loss);
+            let finding = Finding::error(ErrorCode::DamagedData, title)
+                .subjects([pod])
+                .evidence_lines(damaged_files.iter().map(describe))
+                .fix(with_remark(mqctl!["recover", self.expected.profile], "keeps a copy"))
+                .risk(risk.unwrap_or_else(|| "none".to_owned()));
+            findings.push(finding);
+        }
+        findings
+    }
+
     /// One finding for each folder, because each needs its own command.
     pub(super) fn other_data(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
@@ -149,4 +199,22 @@ impl<'a> Health<'a> {
             .filter(|(pod, _)| self.pod(pod).is_none_or(|pod| pod.state != PodState::Terminating))
             .filter_map(|(pod, answer)| Some((pod, answer.serving.as_ref()?)))
     }
+}
+
+/// The finding for virtual hosts that admit no client. It is a warning while others do.
+///
+/// Source: RabbitMQ documentation, Virtual Hosts, "Limits".
+pub(crate) fn closed_vhosts(target: &Target, pod: &str, serving: &Serving) -> Option<Finding> {
+    let closed = &serving.closed_vhosts;
+    let first = closed.first()?;
+
+    let names: Vec<String> = closed.iter().map(|vhost| format!("`{}`", one_line(vhost))).collect();
+    let title = format!("no client can connect to the virtual host {}", named(&names));
+    let finding = Finding::error(ErrorCode::VhostClosed, title)
+        .warning_if(closed.len() < serving.vhosts)
+        .subjects(closed)
+        .evidence("its limit `max-connections` is 0")
+        .fix(target.exec(pod, &["rabbitmqctl", "clear_vhost_limits", &format!("--vhost={first}")]))
+        .risk("its limit `max-queues` is removed too");
+    Some(finding)
 }

@@ -14,6 +14,7 @@ use crate::release::finding::Finding;
 use crate::release::state::ClusterState;
 use crate::system::secret::{SecretKind, SecretStore};
 
+pub(crate) use brokers::closed_vhosts;
 pub(crate) use cluster::frozen;
 
 mod brokers;
@@ -85,6 +86,9 @@ impl<'a> Health<'a> {
         problems.extend(self.stopped_by_hand());
         problems.extend(self.in_maintenance());
         problems.extend(self.closed_listeners());
+        problems.extend(self.loopback_listeners());
+        problems.extend(self.no_open_vhost());
+        problems.extend(self.damaged_files());
         problems.extend(self.other_data());
         for (pod, answer) in &self.answers {
             problems.extend(self.expected.problems_of(pod, answer, self.secrets));

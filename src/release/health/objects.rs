@@ -126,7 +126,7 @@ impl Health<'_> {
         let is_selected = |pod: &&BrokerPod| {
             selector.iter().all(|(key, value)| pod.object.metadata.label(key) == Some(value))
         };
-        if ready.iter().any(is_selected) {
+        if !selector.is_empty() && ready.iter().any(is_selected) {
             return None;
         }
 
@@ -135,12 +135,20 @@ impl Health<'_> {
                 .patch_service("/spec/selector", &set.manifest["spec"]["selector"]["matchLabels"]),
             None => mqctl!["doctor", self.expected.profile],
         };
+        if selector.is_empty() {
+            return Some((
+                "it has no selector, so no new pod becomes its endpoint".to_owned(),
+                fix,
+            ));
+        }
+
         let labels = Text::join(selector.iter().map(|(key, value)| format!("{key}={value}")), ",");
         Some((format!("no ready pod has the labels of its selector: {labels}"), fix))
     }
 
     fn patch_service(&self, field: &str, value: &Value) -> Command {
-        let patch = json!([{"op": "replace", "path": field, "value": value}]).to_string();
+        // `add` also replaces a field that exists.
+        let patch = json!([{"op": "add", "path": field, "value": value}]).to_string();
         let name = self.names.client_service();
         self.target.kubectl(&["patch", "service", name, "--type", "json", "--patch", &patch])
     }

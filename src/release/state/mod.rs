@@ -184,6 +184,15 @@ impl ClusterState {
         (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
     }
 
+    /// Masks these secrets in a text, and those of mqctl's Secret.
+    pub(crate) fn redact(&self, local: &SecretStore, text: &str) -> String {
+        let text = local.redact(text);
+        match &self.secret {
+            Some(in_cluster) => in_cluster.redact(&text),
+            None => text,
+        }
+    }
+
     /// The cluster to which the messages are being moved.
     pub fn migration(&self) -> Option<&Migration> {
         self.stateful_set.as_ref()?.migration.as_ref()

@@ -7,6 +7,7 @@ mod evidence;
 mod full_volume;
 mod healthy;
 mod logs;
+mod replaced_volume;
 pub(crate) mod status;
 
 use crate::harness::runner::Test;
@@ -16,6 +17,7 @@ pub(crate) fn tests() -> Vec<Test> {
         healthy::tests(),
         evidence::tests(),
         full_volume::tests(),
+        replaced_volume::tests(),
         deprecated::tests(),
         logs::tests(),
         bundle::tests(),

@@ -123,6 +123,17 @@ impl Advised {
         for line in self.transcript.lines().filter(|line| line.contains("that lose all messages")) {
             loss.emptied.extend(line.split('`').skip(1).step_by(2).map(str::to_owned));
         }
+
+        // The ledger's stream has one segment, and its single broker one classic queue.
+        let of_files = [
+            ("the stream `stream` in `/` loses the messages", "stream"),
+            ("loses the messages of the classic queue with the damaged index", "classic.mq-0"),
+        ];
+        for (words, queue) in of_files {
+            if self.transcript.contains(words) {
+                loss.emptied.insert(queue.to_owned());
+            }
+        }
         loss
     }
 }

@@ -13,7 +13,7 @@ use lapin::options::{
     ConfirmSelectOptions, ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions,
 };
 use lapin::types::{AMQPValue, FieldTable};
-use lapin::{BasicProperties, Channel, Confirmation, ExchangeKind};
+use lapin::{BasicProperties, Channel, Confirmation, Connection, ExchangeKind};
 use tokio::time::{sleep, timeout};
 
 use crate::harness::amqp::Broker;
@@ -67,10 +67,16 @@ struct Book {
 pub(super) struct Ledger {
     namespace: String,
     pods: Vec<&'static str>,
-    /// RabbitMQ 3.10 places a classic queue on the broker of its client, and rejects the argument
-    /// that asks for that.
-    has_locator: bool,
+    is_on_3_10: bool,
     book: Arc<Mutex<Book>>,
+}
+
+/// The channels of one connection, with confirms.
+struct Client {
+    channel: Channel,
+    /// On RabbitMQ 3 this is a second channel. mqctl's plans warn that a stream loses messages
+    /// there if its publisher uses the same channel for other queues.
+    stream_channel: Channel,
 }
 
 /// Publishes in the background until it is dropped.
@@ -100,8 +106,8 @@ impl Ledger {
 
         let (namespace, pods) = (world.namespace.0.clone(), world.brokers());
         let ledger =
-            Self { namespace, pods, has_locator: !world.has_version(OLD), book: Arc::default() };
-        let declared = ledger.through(world.pod(0), async |channel| {
+            Self { namespace, pods, is_on_3_10: world.has_version(OLD), book: Arc::default() };
+        let declared = ledger.through(world.pod(0), async |Client { channel, .. }| {
             declare_exchange(channel, EXCHANGE, false).await?;
             ledger.declare_queue(channel, QUORUM, "quorum").await?;
             ledger.declare_queue(channel, STREAM, "stream").await
@@ -116,7 +122,7 @@ impl Ledger {
     /// after the other.
     pub(super) fn start_traffic(&self) -> Traffic {
         let confirmed =
-            self.through(self.pods[0], async |channel| self.publish_round(channel, PATIENCE).await);
+            self.through(self.pods[0], async |client| self.publish_round(client, PATIENCE).await);
         assert_eq!(
             confirmed.expect("the release is whole").len(),
             self.queues().len(),
@@ -129,8 +135,7 @@ impl Ledger {
         let (ledger, ends) = (self.clone(), Arc::clone(&is_over));
         let thread = std::thread::spawn(move || {
             for pod in ledger.pods.iter().cycle().take_while(|_| !ends.load(Ordering::SeqCst)) {
-                if ledger.through(pod, async |channel| ledger.visit(channel, &ends).await).is_err()
-                {
+                if ledger.through(pod, async |client| ledger.visit(client, &ends).await).is_err() {
                     std::thread::sleep(HASTE);
                 }
             }
@@ -142,9 +147,9 @@ impl Ledger {
     /// nothing of them.
     pub(super) fn write_through(&self, pod: &str) {
         let number = self.next_number();
-        let written = self.through(pod, async |channel| {
-            declare_exchange(channel, &exchange(number), false).await?;
-            self.publish_round(channel, HASTE).await
+        let written = self.through(pod, async |client| {
+            declare_exchange(&client.channel, &exchange(number), false).await?;
+            self.publish_round(client, HASTE).await
         });
 
         written.expect("the remaining brokers serve clients");
@@ -161,7 +166,7 @@ impl Ledger {
 
         let mut last = BTreeMap::new();
         for pod in &self.pods {
-            match self.through(pod, async |channel| self.publish_round(channel, PATIENCE).await) {
+            match self.through(pod, async |client| self.publish_round(client, PATIENCE).await) {
                 Ok(confirmed) => {
                     let silent =
                         self.queues().into_iter().filter(|queue| !confirmed.contains_key(queue));
@@ -188,7 +193,8 @@ impl Ledger {
 
     /// Consumes a queue up to its last message, and compares that with the book.
     fn audit_queue(&self, pod: &str, queue: &str, last: u64, loss: &Loss) -> Result<(), String> {
-        let consumed = self.through(pod, async |channel| consume(channel, queue, last).await);
+        let consumed =
+            self.through(pod, async |client| consume(&client.channel, queue, last).await);
         let consumed =
             consumed.map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
 
@@ -219,8 +225,8 @@ impl Ledger {
         let required = declared.into_iter().filter(|_| !loss.newest).map(exchange);
 
         let find = |name: String| {
-            let found = self.through(self.pods[0], async |channel| {
-                declare_exchange(channel, &name, true).await
+            let found = self.through(self.pods[0], async |client| {
+                declare_exchange(&client.channel, &name, true).await
             });
             found.err().map(|error| format!("the exchange `{name}` is lost: {error}"))
         };
@@ -232,8 +238,9 @@ impl Ledger {
     fn declare_classic_queues(&self) -> Vec<String> {
         let declare = |pod: &&str| {
             let queue = classic_queue(pod);
-            let declared = self
-                .through(pod, async |channel| self.declare_queue(channel, &queue, "classic").await);
+            let declared = self.through(pod, async |client| {
+                self.declare_queue(&client.channel, &queue, "classic").await
+            });
             declared.err().map(|error| format!("{pod} declares no queue: {error}"))
         };
         self.pods.iter().filter_map(declare).collect()
@@ -242,7 +249,9 @@ impl Ledger {
     async fn declare_queue(&self, channel: &Channel, queue: &str, kind: &str) -> lapin::Result<()> {
         let mut arguments = FieldTable::default();
         arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
-        if self.has_locator {
+        // RabbitMQ 3.10 places a classic queue on the broker of its client, and rejects the argument
+        // that asks for that.
+        if !self.is_on_3_10 {
             arguments.insert(
                 "x-queue-leader-locator".into(),
                 AMQPValue::LongString("client-local".into()),
@@ -256,10 +265,10 @@ impl Ledger {
             .await
     }
 
-    async fn visit(&self, channel: &Channel, is_over: &AtomicBool) -> lapin::Result<()> {
+    async fn visit(&self, client: &Client, is_over: &AtomicBool) -> lapin::Result<()> {
         let begun = Instant::now();
         while begun.elapsed() < VISIT && !is_over.load(Ordering::SeqCst) {
-            self.publish_round(channel, HASTE).await?;
+            self.publish_round(client, HASTE).await?;
             sleep(PAUSE).await;
         }
         Ok(())
@@ -269,7 +278,7 @@ impl Ledger {
     /// the limit.
     async fn publish_round(
         &self,
-        channel: &Channel,
+        client: &Client,
         limit: Duration,
     ) -> lapin::Result<BTreeMap<String, u64>> {
         // A broker also confirms a message that reaches no queue. With this flag it returns the
@@ -281,6 +290,7 @@ impl Ledger {
         for queue in self.queues() {
             let number = self.next_number();
             let (key, body) = (queue.as_str().into(), number.to_string());
+            let channel = if queue == STREAM { &client.stream_channel } else { &client.channel };
             let confirm = channel
                 .basic_publish(EXCHANGE.into(), key, options, body.as_bytes(), persistent.clone())
                 .await?;
@@ -295,18 +305,22 @@ impl Ledger {
         Ok(confirmed)
     }
 
-    /// Connects to the broker in this pod, and works on a channel with confirms.
+    /// Connects to the broker in this pod.
     fn through<T>(
         &self,
         pod: &str,
-        work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>,
+        work: impl AsyncFnOnce(&Client) -> lapin::Result<T>,
     ) -> Result<T, String> {
-        Broker::forward(&self.namespace, pod, PASSWORD)?.with_user(USER).try_session(
-            async |channel| {
-                channel.confirm_select(ConfirmSelectOptions::default()).await?;
-                work(channel).await
-            },
-        )
+        let broker = Broker::forward(&self.namespace, pod, PASSWORD)?.with_user(USER);
+        broker.try_connection(async |connection| {
+            let channel = open_with_confirms(connection).await?;
+            let stream_channel = if self.is_on_3_10 {
+                open_with_confirms(connection).await?
+            } else {
+                channel.clone()
+            };
+            work(&Client { channel, stream_channel }).await
+        })
     }
 
     fn queues(&self) -> Vec<String> {
@@ -326,6 +340,12 @@ impl Ledger {
     fn book(&self) -> MutexGuard<'_, Book> {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+async fn open_with_confirms(connection: &Connection) -> lapin::Result<Channel> {
+    let channel = connection.create_channel().await?;
+    channel.confirm_select(ConfirmSelectOptions::default()).await?;
+    Ok(channel)
 }
 
 fn classic_queue(home: &str) -> String {

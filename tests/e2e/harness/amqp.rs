@@ -219,13 +219,20 @@ impl Broker {
         &self,
         work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>,
     ) -> Result<T, String> {
+        self.try_connection(async |connection| work(&connection.create_channel().await?).await)
+    }
+
+    /// The same for work that opens its own channels.
+    pub(crate) fn try_connection<T>(
+        &self,
+        work: impl AsyncFnOnce(&Connection) -> lapin::Result<T>,
+    ) -> Result<T, String> {
         let address = self.url.clone();
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let session = async {
             let connection = Connection::connect(&address, ConnectionProperties::default()).await?;
-            let channel = connection.create_channel().await?;
-            let answer = work(&channel).await?;
+            let answer = work(&connection).await?;
             connection.close(200, "done".into()).await?;
             Ok::<T, lapin::Error>(answer)
         };

@@ -59,6 +59,8 @@ fn lists_all_codes() {
     APP-STOPPED          RabbitMQ was stopped, and only its Erlang VM runs
     MAINTENANCE          a broker is in maintenance mode
     LISTENER             a broker runs, but a port for clients is closed
+    LOOPBACK             a broker listens only on localhost
+    VHOST-CLOSED         a virtual host admits no client
     NO-ENDPOINTS         the Service leads clients to no broker
     METADATA-STORE       the metadata store is incomplete, although the brokers run
     STREAM-COORDINATOR   the stream coordinator lacks its leader or a member
@@ -70,7 +72,7 @@ fn lists_all_codes() {
     FORCEBOOT-ON         a forced boot is enabled
     PROBE-KILL           a probe kills the broker before it has booted
     UPGRADE-LOCK         the lock file of an interrupted schema upgrade prevents each start
-    DAMAGED-DATA         a damaged file on the volume of a broker prevents each start
+    DAMAGED-DATA         a broker cannot read a file on its volume
     DATA-LOST            a broker has started without data that it could not read
     DEPRECATED           the RabbitMQ version denies a feature that is in use
     CLIENT-REFUSED       a running broker closes connections or channels of clients
@@ -324,6 +326,8 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Frozen
         | ErrorCode::Maintenance
         | ErrorCode::Listener
+        | ErrorCode::Loopback
+        | ErrorCode::VhostClosed
         | ErrorCode::NoEndpoints
         | ErrorCode::MetadataStore
         | ErrorCode::StreamCoordinator

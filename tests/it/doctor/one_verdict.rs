@@ -49,6 +49,8 @@ fn all_commands_have_the_same_verdict() {
     for (report, code) in [
         (json!({"inMaintenance": true}), "MAINTENANCE"),
         (json!({"closedPorts": [5672]}), "LISTENER"),
+        (json!({"amqpPorts": [5672], "loopbackPorts": [5672]}), "LOOPBACK"),
+        (json!({"vhosts": 1, "closedVhosts": ["/"]}), "VHOST-CLOSED"),
         (json!({"otherData": [{"path": "/data/rabbit@old", "bytes": 4096}]}), "OTHER-DATA"),
     ] {
         let world = serving(&report);
@@ -58,6 +60,16 @@ fn all_commands_have_the_same_verdict() {
             code
         );
     }
+}
+
+#[test]
+fn a_closed_virtual_host_beside_an_open_one_is_a_warning() {
+    let world = serving(&json!({"vhosts": 2, "closedVhosts": ["retired"]}));
+    assert_eq!(verdicts(&world), ["healthy"; 4]);
+
+    let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
+    assert_eq!(report["findings"][0]["code"], "VHOST-CLOSED");
+    assert_eq!(report["findings"][0]["severity"], "warning");
 }
 
 #[test]

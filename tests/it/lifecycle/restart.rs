@@ -179,3 +179,18 @@ fn next_run_restarts_only_the_remaining_brokers() {
         },
     );
 }
+
+#[test]
+fn warns_that_rabbitmq_3_can_drop_messages_of_streams() {
+    let warns = |version: &str| {
+        let world = World::installed();
+        let stream = queue("events", "stream", &[0, 1, 2], &[0, 1, 2]);
+        let with_version = format!(r#"mqctl {{"version":"{version}","#);
+        let answer = answer(&[0, 1, 2], &[stream]).replacen("mqctl {", &with_version, 1);
+        world.respond(QUEUES, 0, &answer, "");
+
+        let run = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0);
+        run.output().contains("can drop confirmed messages")
+    };
+    assert!(warns("3.13.7") && !warns("4.0.5"));
+}

@@ -75,7 +75,9 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
         let is_explained = findings
             .iter()
             .any(|(_, finding)| finding.is_error() && finding.is_about(broker.name()));
-        if is_explained || broker.is_young(snapshot) || !has_certainly_failed(snapshot, broker) {
+        let has_failed = has_met_damage(broker)
+            || (!broker.is_young(snapshot) && has_certainly_failed(snapshot, broker));
+        if is_explained || !has_failed {
             continue;
         }
 
@@ -94,7 +96,9 @@ pub(super) fn unexplained(snapshot: &Snapshot, findings: &[(Layer, Finding)]) ->
 /// Returns the remedy for a known message in the log of a failed start, or of Kubernetes about the
 /// pod.
 fn find_remedy(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Remedy> {
-    let has_failed = matches!(broker.pod.state, PodState::Crashed(_)) || fails_again(broker);
+    let has_failed = matches!(broker.pod.state, PodState::Crashed(_))
+        || fails_again(broker)
+        || has_met_damage(broker);
     let in_log = [&broker.log, &broker.previous_log]
         .into_iter()
         .filter(|_| has_failed)
@@ -153,7 +157,7 @@ fn evidence(brokers: &[&BrokerSnapshot], remedy: Option<&Remedy>) -> Vec<String>
         if brokers.iter().any(|broker| kubernetes_messages(broker).contains(line)) {
             warning = Some(line);
         } else {
-            log.retain(|known| known != line);
+            log.retain(|known| !line.contains(known.trim_end_matches('…')));
             log.insert(0, line.clone());
         }
     }
@@ -198,6 +202,11 @@ fn has_certainly_failed(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
             broker.pod.restarts > 1 || fails_again(broker) || broker.runs_for(snapshot) > LONG_BOOT
         }
     }
+}
+
+/// Returns whether a damaged file has ended the current start. The container may still run.
+fn has_met_damage(broker: &BrokerSnapshot) -> bool {
+    broker.evidence.damage.is_some() && !events::reasons(&broker.log).is_empty()
 }
 
 /// Returns whether the last two starts both ended with an error, so that waiting does not help.

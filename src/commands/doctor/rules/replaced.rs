@@ -7,6 +7,7 @@ use crate::commands::recover::evidence::last_run::LastRun;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::system::timestamp::Timestamp;
+use crate::text::{mqctl, text};
 
 /// Seconds that may pass between the creation of two volumes in the same installation: each broker
 /// may wait until the one before it is ready.
@@ -49,6 +50,35 @@ pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Fin
     let age = duration(age);
     let oldest_age = duration(snapshot.now.0 - oldest.0);
     Some(finding.evidence(format!("created {age} ago, the oldest volume {oldest_age} ago")))
+}
+
+/// Symptom: the brokers run, but have no queues, and only their first user.
+/// Cause: every volume was deleted, such as the one of a single broker. A StatefulSet creates its
+/// first claim at once, so none of them can be much newer than it.
+pub(super) fn all_volumes(snapshot: &Snapshot) -> Option<Finding> {
+    let set_age = snapshot.age(&snapshot.cluster.stateful_set.as_ref()?.created)?;
+    let oldest = snapshot.brokers.iter().filter_map(volume_creation).min()?;
+    let newest = snapshot.brokers.iter().filter_map(volume_creation).max()?;
+    let age = snapshot.now.0 - oldest.0;
+
+    // Volumes that were replaced one at a time have got the data of the others.
+    let is_one_event = newest.0 - oldest.0 <= CLOCK_SKEW;
+    if age >= REPORTED_FOR || set_age - age <= CLOCK_SKEW || !is_one_event {
+        return None;
+    }
+
+    let title =
+        "no volume is as old as the release: its earlier queues, users and messages are lost";
+    let import = mqctl!["definitions", "import", snapshot.profile.name, "--file", "BACKUP"];
+    let finding = Finding::warning(ErrorCode::VolumeReplaced, title)
+        .subjects(snapshot.brokers.iter().map(BrokerSnapshot::name))
+        .evidence(format!(
+            "the oldest volume was created {} ago, the StatefulSet {} ago",
+            duration(age),
+            duration(set_age)
+        ))
+        .fix(text!["unless you have restored a snapshot, restore the queues and users: ", import]);
+    Some(finding)
 }
 
 /// Returns the evidence that the volume is not the broker's first one.

@@ -1,5 +1,7 @@
 //! The rules that report problems of the verdict itself, and brokers that run without being ready.
 
+use super::alarms::roll_out;
+use crate::chart::settings::{Place, Setting};
 use crate::commands::doctor::finding::{Finding, Layer};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, USUAL_START};
 use crate::error::code::ErrorCode;
@@ -19,7 +21,9 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
                 (Layer::Cluster, false)
             }
             ErrorCode::MetadataStore => (Layer::Cluster, true),
-            ErrorCode::OtherData | ErrorCode::Listener => (Layer::Broker, false),
+            ErrorCode::OtherData | ErrorCode::Listener | ErrorCode::DamagedData => {
+                (Layer::Broker, false)
+            }
             ErrorCode::StreamCoordinator => (Layer::Broker, true),
             ErrorCode::NoEndpoints => (Layer::Access, false),
             _ => continue,
@@ -34,13 +38,40 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     findings
 }
 
+/// Adds the fix to the problem of the verdict: the same listeners without their addresses.
+pub(super) fn loopback(snapshot: &Snapshot) -> Option<Finding> {
+    let problem = snapshot.problems.iter().find(|problem| problem.code == ErrorCode::Loopback)?;
+
+    let mut lines = Vec::new();
+    for (key, value) in snapshot.profile.broker_settings().lines {
+        if let Some((_address, port)) = value.rsplit_once(':')
+            && key.starts_with("listeners.")
+        {
+            lines.push(format!("{key} = {port}"));
+        }
+    }
+    if lines.is_empty() {
+        lines.push("listeners.tcp.default = 5672".to_owned());
+    }
+
+    let setting = Setting::new(Place::Configuration, &[], lines.join("\n"));
+    Some(problem.clone().fix(roll_out(snapshot, setting)))
+}
+
+pub(super) fn closed_vhosts(snapshot: &Snapshot) -> Option<Finding> {
+    snapshot.running().find_map(|broker| {
+        let serving = broker.probe.answer.as_ref()?.serving.as_ref()?;
+        health::closed_vhosts(&snapshot.target, broker.name(), serving)
+    })
+}
+
 /// Symptom: the broker runs, but the Service sends no client to it.
 /// Cause: its readiness probe fails, for example because it logs in with another password.
 /// Source: Kubernetes documentation, Configure Probes, "Define readiness probes".
 pub(super) fn failing_readiness(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
     let is_unready = broker.runs() && matches!(broker.pod.state, PodState::Booting(_));
     let is_explained = snapshot.problems.iter().any(|problem| {
-        matches!(problem.code, ErrorCode::Maintenance | ErrorCode::Listener)
+        matches!(problem.code, ErrorCode::Maintenance | ErrorCode::Listener | ErrorCode::Loopback)
             && problem.is_about(broker.name())
     });
     let uptime = broker.probe.answer.as_ref()?.uptime?;

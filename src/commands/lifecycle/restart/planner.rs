@@ -198,5 +198,7 @@ fn warnings(input: &RestartInput<'_>) -> Vec<Text> {
             named(&classic),
         ]);
     }
+
+    warnings.extend(input.queues.iter().filter_map(ClusterQueues::stream_warning));
     warnings
 }

@@ -30,10 +30,17 @@ impl Damage {
     }
 }
 
-/// What the repair of this file loses if no other broker has a copy.
-pub fn loss_without_peers(file: FileKind) -> Option<&'static str> {
+/// What the repair of this file loses. `has_peers` says that a majority of the brokers is intact.
+pub fn loss_of_repair(file: FileKind, has_peers: bool) -> Option<&'static str> {
     match file {
-        FileKind::FeatureFlags | FileKind::Hints | FileKind::MemberList => None,
+        FileKind::QueueIndex => Some("the messages of the classic queue with the damaged index"),
+        FileKind::FeatureFlags
+        | FileKind::Hints
+        | FileKind::MemberList
+        | FileKind::MetadataConfig => None,
+
+        // Other brokers have copies of the rest.
+        _ if has_peers => None,
         FileKind::QueueLog => Some("the messages of quorum queues from the damage on"),
         FileKind::MetadataLog => {
             Some("the queues and users that were declared from the damage on, possibly all")

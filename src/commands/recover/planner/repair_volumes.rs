@@ -3,7 +3,7 @@
 
 use super::Recovery;
 use super::backup_data::COPY_SECONDS;
-use crate::commands::recover::evidence::damage::loss_without_peers;
+use crate::commands::recover::evidence::damage::loss_of_repair;
 use crate::engine::Impact;
 use crate::engine::Step;
 use crate::error::{ErrorKind, Failure};
@@ -50,7 +50,7 @@ impl Recovery<'_> {
             let title = format!("repair the damaged file of {pod}");
             let repair = recovery::repair_file(base, &broker, file.into());
 
-            let loss = loss_without_peers(file).filter(|_| !self.evidence.has_intact_majority());
+            let loss = loss_of_repair(file, self.evidence.has_intact_majority());
             let (step, script) = match loss {
                 Some(loss) => (
                     Step::new(Impact::Destructive, title, "copies the broker's folder first")

@@ -49,7 +49,9 @@ pub fn replace(input: &RecoveryInput<'_>, queues: &ClusterQueues) -> Result<Plan
 
     let name = &input.release.profile.name;
     let next_steps = vec![text![format!("{pod} is replaced.   "), mqctl!["status", name]]];
-    Ok(Plan { next_steps, ..recovery.into_plan(steps) })
+    let mut plan = Plan { next_steps, ..recovery.into_plan(steps) };
+    plan.warnings.extend(queues.stream_warning());
+    Ok(plan)
 }
 
 struct Replacement<'a> {

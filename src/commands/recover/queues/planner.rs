@@ -1,5 +1,5 @@
-//! Plans the repair of queues that do not run although all brokers do. No step can lose a message,
-//! unless the user asks to empty what does not start.
+//! Plans the repair of queues that do not run although all brokers do. A step loses messages only if
+//! a file is damaged and has no copy, or if the user asks to empty what does not start.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::rabbitmq::queues::{ClusterQueues, QueueState, QueueType};
 use crate::release::health::queue_faults::{self, Cause, QueueFault};
 use crate::release::state::ClusterState;
 use crate::system::units::named;
-use crate::text::{mqctl, text};
+use crate::text::{Text, mqctl, text};
 
 /// What is needed to tell whether the queues of a release run, and what to do if they do not.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,6 +47,8 @@ pub(super) struct Subjects {
     names: Vec<String>,
     /// Their names for the broker.
     keys: Vec<Value>,
+    /// What the repair of their damaged files loses.
+    pub(super) losses: Vec<String>,
 }
 
 impl Subjects {
@@ -87,7 +89,9 @@ pub fn repair_queues(
 
     let faults = queue_faults::find(cluster, &check.pods);
     let beyond_repair = queue_faults::describe(faults.iter().filter(|fault| !fault.can_run()));
-    let warnings = beyond_repair.iter().map(|line| text!["this plan cannot repair ", line]);
+    let mut warnings: Vec<Text> =
+        beyond_repair.iter().map(|line| text!["this plan cannot repair ", line]).collect();
+    warnings.extend(cluster.stream_warning());
 
     let first_pod = &release.names.pods[0];
     let mut steps = Vec::new();
@@ -98,6 +102,9 @@ pub fn repair_queues(
         if repair.empties() {
             step.impact = Impact::Destructive;
             step = step.effects(vec![loss_of_emptying(repair, broker, &subjects, &faults)]);
+        } else if !subjects.losses.is_empty() {
+            step.impact = Impact::Destructive;
+            step = step.effects(subjects.losses);
         } else if !subjects.names.is_empty() {
             step = step.notes([named(&subjects.names)]);
         }
@@ -117,7 +124,7 @@ pub fn repair_queues(
     let name = &release.profile.name;
     Ok(Some(Plan {
         summary: "recover (queues)".to_owned(),
-        warnings: warnings.collect(),
+        warnings,
         next_steps: vec![text![format!("all queues of {name} run.   "), mqctl!["status", name]]],
         timeout,
         ..Plan::new("recover", release, state, steps)
@@ -143,6 +150,21 @@ impl QueueCheck {
         let mut repairs = Repairs::new();
         for repair in brokers::repairs(answers) {
             repairs.insert(repair, Subjects::default());
+        }
+
+        for answer in answers {
+            for file in answer.serving.iter().flat_map(|serving| &serving.damaged_files) {
+                let (repair, key) = match &file.stream {
+                    Some(stream) => (Repair::RepairStreams, json!([file.vhost, stream])),
+                    None => (Repair::RepairStores, json!(file.vhost)),
+                };
+                let subjects = repairs.entry((repair, answer.node.as_str())).or_default();
+                if !subjects.keys.contains(&key) {
+                    subjects.names.push(file.owner());
+                    subjects.keys.push(key);
+                    subjects.losses.extend(file.loss());
+                }
+            }
         }
 
         for stopped in &cluster.stopped_vhosts {
@@ -236,7 +258,6 @@ fn repairs_of<'a>(fault: &QueueFault<'a>) -> Vec<(Repair, &'a str)> {
 
     if let [(broker, Cause::ProcessStopped)] = fault.absent[..]
         && queue.members.len() == 1
-        && queue.kind != QueueType::Stream
     {
         repairs.push((Repair::Empty, broker));
     }
@@ -282,6 +303,12 @@ fn describe_repair(repair: Repair, pod: &str) -> Step {
         }
         Repair::StartCoordinator => {
             ("start the stream coordinator on", "from its data, or as a new member")
+        }
+        Repair::RepairStores => {
+            ("repair message stores on", "keeps a copy; disconnects the virtual host's clients")
+        }
+        Repair::RepairStreams => {
+            ("repair streams on", "keeps a copy; other members refill this one")
         }
         Repair::StartVhosts => ("start virtual hosts on", "with their classic queues"),
         Repair::Start => ("start queues on", "from their data on its volume"),

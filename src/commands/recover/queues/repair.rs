@@ -121,7 +121,9 @@ impl Task for RestoreMembers {
                 queue.size = self.sizes.get(&queue.names()).copied().unwrap_or(queue.size);
             }
 
-            let repairs = self.check.repairs(&cluster, &answers);
+            // The user has not agreed to any loss here.
+            let mut repairs = self.check.repairs(&cluster, &answers);
+            repairs.retain(|_, subjects| subjects.losses.is_empty());
             for ((repair, broker), subjects) in &repairs {
                 run.run(subjects.command(*repair, broker, target, *timeout).command())?;
             }

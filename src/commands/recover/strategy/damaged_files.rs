@@ -2,7 +2,7 @@
 
 use super::{Evaluation, NO_LOSS, StrategyDetails};
 use crate::commands::recover::evidence::Evidence;
-use crate::commands::recover::evidence::damage::loss_without_peers;
+use crate::commands::recover::evidence::damage::loss_of_repair;
 
 /// Adds what the repairs lose. Refuses the strategy if it could start no broker. If it can start
 /// others, it is the way to `replace`, which needs them.
@@ -17,8 +17,7 @@ pub(super) fn with_repairs(
     let mut losses = Vec::new();
     for (pod, damage) in evidence.damaged_files() {
         match damage.repairable(has_peers) {
-            Some(_) if has_peers => {}
-            Some(file) => losses.extend(loss_without_peers(file)),
+            Some(file) => losses.extend(loss_of_repair(file, has_peers)),
             None if can_start_others => {}
             None => return Err(format!("{pod} cannot start: {}", damage.cause)),
         }

@@ -72,6 +72,7 @@ impl TimedOutStrategy {
 
 fn fails_to_start(node: &BrokerEvidence, restarting: &[&str]) -> bool {
     let crashes = node.crashes
+        || node.damage.is_some()
         || node.phase == Some(BootPhase::BootFailed)
         || restarting.contains(&node.pod.as_str());
     crashes && !node.runs && !node.waits_for_tables()

@@ -1,12 +1,19 @@
 //! A power failure has damaged one file of a broker.
 
+use lapin::BasicProperties;
+use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
+
 use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
-use crate::harness::environment::{Helm, MNESIA};
+use crate::harness::amqp::{self, Broker, Kind};
+use crate::harness::environment::{Helm, MNESIA, OLD};
 use crate::harness::outage::{eval, halt};
 use crate::harness::setup::Setup;
 
 const DATA: &str = "/var/lib/rabbitmq/mnesia";
+const ONE_ON_3_10: Setup = Setup::builtin(Helm::Three, OLD, 1);
+const ONE_ON_MNESIA: Setup = Setup::builtin(Helm::Four, MNESIA, 1);
+const STREAM_SEGMENT: &str = "rabbit@*/stream/*/*.segment";
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
@@ -59,10 +66,58 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault::new(
             "a quorum queue is unreadable",
-            Setup::builtin(Helm::Four, MNESIA, 1),
+            ONE_ON_MNESIA,
             |release| damage(release, "chmod 000 rabbit@*/quorum/*/2F*/config"),
             "QQ-LEADERLESS",
         ),
+        Fault {
+            evidence: &["msg_store_persistent/0.rdq is damaged"],
+            remedy: Some(repair_store),
+            ..Fault::new(
+                "large messages are zeroed",
+                ONE_BROKER,
+                zero_large_messages,
+                "DAMAGED-DATA",
+            )
+        },
+        Fault {
+            evidence: &[".idx, is damaged"],
+            emptied: &["classic.mq-0"],
+            ..repaired("the index of a classic queue is garbled, 3.10", ONE_ON_3_10, garble_index)
+        },
+        repaired("the configuration of Khepri is zeroed", ONE_ON_MNESIA, |release| {
+            zero(release, "$(grep -l khepri_machine rabbit@*/coordination/*/*/config)");
+        }),
+        Fault::new(
+            "the only stream coordinator is damaged",
+            ONE_ON_MNESIA,
+            zero_coordinator,
+            "STREAM-COORDINATOR",
+        ),
+        Fault::new(
+            "the only stream coordinator is damaged, Khepri",
+            ONE_BROKER,
+            zero_coordinator,
+            "STREAM-COORDINATOR",
+        ),
+        Fault {
+            evidence: &[".segment may not be read"],
+            ..Fault::new(
+                "the only copy of a stream is unreadable",
+                ONE_BROKER,
+                forbid_stream,
+                "DAMAGED-DATA",
+            )
+        },
+        Fault {
+            emptied: &["stream"],
+            ..zeroed_stream("the only copy of a stream is zeroed, 3.10", ONE_ON_3_10)
+        },
+        Fault {
+            emptied: &["stream"],
+            ..zeroed_stream("the only copy of a stream is zeroed", ONE_BROKER)
+        },
+        zeroed_stream("one copy of a stream is zeroed", ON_MNESIA),
         Fault {
             evidence: &["schema.DAT", "give up the data of mq-2"],
             lost_volumes: &[2],
@@ -82,6 +137,11 @@ pub(super) fn rows() -> Vec<Fault> {
 
 fn repaired(name: &'static str, setup: Setup, cause: fn(&mut Release)) -> Fault {
     Fault { says: &[" repaired; copy in "], ..Fault::new(name, setup, cause, "DAMAGED-DATA") }
+}
+
+fn zeroed_stream(name: &'static str, setup: Setup) -> Fault {
+    let cause = |release: &mut Release| zero(release, STREAM_SEGMENT);
+    Fault { evidence: &[".segment is damaged"], ..Fault::new(name, setup, cause, "DAMAGED-DATA") }
 }
 
 fn last_pod(release: &Release) -> &'static str {
@@ -131,6 +191,54 @@ fn destroy_store(release: &mut Release) {
 
 fn forbid_store(release: &mut Release) {
     damage(release, "chmod 000 rabbit@*/msg_stores/vhosts/*/msg_store_persistent");
+}
+
+fn forbid_stream(release: &mut Release) {
+    damage(release, &format!("chmod 000 {STREAM_SEGMENT}"));
+}
+
+fn zero_coordinator(release: &mut Release) {
+    zero(release, "$(grep -l stream_coordinator rabbit@*/coordination/*/*/config)");
+}
+
+/// The start then neither fails nor goes on.
+fn garble_index(release: &mut Release) {
+    damage(release, r"cd rabbit@*/msg_stores/vhosts/*/queues/*/; printf '\001\002\003' >9.idx");
+}
+
+fn administrator(release: &Release) -> Broker {
+    Broker::of(&release.world.namespace, "mq-0", release.world.credentials().password())
+}
+
+/// Only messages above 4 KiB are in these files. After a crash RabbitMQ would notice the damage, so
+/// the broker runs on.
+fn zero_large_messages(release: &mut Release) {
+    let broker = administrator(release);
+    broker.publish(Kind::Classic, 0);
+    broker.session(async |channel| {
+        let queue = amqp::queue(Kind::Classic).as_str().into();
+        let persistent = BasicProperties::default().with_delivery_mode(2);
+        let options = BasicPublishOptions::default();
+
+        channel.confirm_select(ConfirmSelectOptions::default()).await?;
+        channel.basic_publish("".into(), queue, options, &[1; 10_000], persistent).await?.await
+    });
+
+    let script = format!(
+        "cd {DATA}/rabbit@*/msg_stores/vhosts/*/msg_store_persistent; \
+         dd if=/dev/zero of=0.rdq bs=1000 count=10 conv=notrunc"
+    );
+    release.world.namespace.shell("mq-0", &script);
+}
+
+/// The ledger does not know the queue of the large message, whose consumers were refused before.
+fn repair_store(release: &mut Release) {
+    let is_done = release.advised.execute(&mut release.world, "mqctl recover mq");
+    assert!(is_done, "{}", release.transcript());
+    assert_eq!(administrator(release).drain(Kind::Classic), [""; 0]);
+
+    let delete = format!("rabbitmqctl delete_queue {}", amqp::queue(Kind::Classic));
+    release.world.namespace.shell("mq-0", &delete);
 }
 
 /// The lock matters only while a step of the upgrade is missing. This one changes no data.

@@ -50,7 +50,10 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         replaced("the first broker is replaced, Khepri", ON_KHEPRI),
         replaced("the first broker is replaced", ON_MNESIA),
-        replaced("the first broker is replaced, 3.10", ON_3_10),
+        Fault {
+            says: &["can drop confirmed messages when a stream gets a new leader"],
+            ..replaced("the first broker is replaced, 3.10", ON_3_10)
+        },
         Fault {
             lost_volumes: &[2],
             ..Fault::new(

@@ -5,6 +5,7 @@ use serde_json::json;
 use super::{BITNAMI, Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
 use crate::harness::outage::eval;
+use crate::harness::world::NAME;
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
@@ -21,6 +22,12 @@ pub(super) fn rows() -> Vec<Fault> {
             evidence: &["no ready pod has the labels of its selector"],
             ..Fault::new("the Service selects no pod", ONE_BROKER, wrong_selector, "NO-ENDPOINTS")
         },
+        Fault {
+            evidence: &["it has no selector"],
+            ..Fault::new("the Service has no selector", ONE_BROKER, no_selector, "NO-ENDPOINTS")
+        },
+        Fault::new("the broker listens on localhost", ONE_BROKER, loopback, "LOOPBACK"),
+        Fault::new("a virtual host allows no connection", ONE_BROKER, close_vhost, "VHOST-CLOSED"),
         Fault {
             evidence: &["its port 5672 leads to 5999"],
             ..Fault::new(
@@ -88,6 +95,22 @@ fn suspend(release: &mut Release) {
 fn wrong_selector(release: &mut Release) {
     let patch = json!({"spec": {"selector": {"app.kubernetes.io/instance": "other"}}});
     release.world.namespace.patch("service/mq", &patch);
+}
+
+fn no_selector(release: &mut Release) {
+    release.world.namespace.patch("service/mq", &json!({"spec": {"selector": null}}));
+}
+
+fn loopback(release: &mut Release) {
+    let setting = json!("listeners.tcp.default = 127.0.0.1:5672");
+    release.world.set_field("/values/configuration", setting);
+    let ran = release.world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "30s"]);
+    assert_ne!(ran.code, Some(0), "{}", ran.summary());
+}
+
+fn close_vhost(release: &mut Release) {
+    let limit = r#"rabbitmqctl set_vhost_limits '{"max-connections": 0}'"#;
+    release.world.namespace.shell("mq-0", limit);
 }
 
 fn wrong_port(release: &mut Release) {

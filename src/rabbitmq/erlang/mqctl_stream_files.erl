@@ -1,0 +1,41 @@
+%% Repairs a segment of a stream and its index. Source for both formats: rabbitmq/osiris, `osiris_log`.
+-module(mqctl_stream_files).
+
+-export([repair/1]).
+
+
+%% `Name` is the path of both files without their extensions. The stream must be stopped.
+%%
+%% The index is written again from the intact chunks at the beginning of the segment. RabbitMQ cuts a segment down to what its
+%% index lists, and it empties the index of a segment that it cannot open. A corrected mode alone would thus lose all messages.
+-spec repair(string()) -> ok.
+repair(Name) ->
+    [Segment, Index] = Files = [Name ++ ".segment", Name ++ ".index"],
+    [ mqctl_files:keep_copy(File) || File <- Files, filelib:is_file(File) ],
+
+    {ok, Device} = file:open(Segment, [read, write, raw, binary]),
+    Records = index_records(Device, 8, []),
+    ok = file:pwrite(Device, 0, <<"OSIL", 1:32>>),
+    ok = file:close(Device),
+
+    case Records of
+        [] -> lists:foreach(fun file:delete/1, [Index, Segment]);
+        _ -> ok = file:write_file(Index, [<<"OSII", 1:32>> | Records], [sync])
+    end.
+
+
+index_records(Device, Position, Records) ->
+    case file:pread(Device, Position, 48) of
+        {ok, <<16#50, Type, _Counts:48, Time:64, Epoch:64, Offset:64, Checksum:32, DataBytes:32, TrailerBytes:32, FilterBytes, _:24>>} ->
+            Data = Position + 48 + FilterBytes,
+            case has_checksum(file:pread(Device, Data, DataBytes), Checksum) of
+                true -> index_records(Device, Data + DataBytes + TrailerBytes, [<<Offset:64, Time:64, Epoch:64, Position:32, Type>> | Records]);
+                false -> lists:reverse(Records)
+            end;
+        _ ->
+            lists:reverse(Records)
+    end.
+
+
+has_checksum({ok, Data}, Checksum) -> erlang:crc32(Data) =:= Checksum;
+has_checksum(_NoData, _Checksum) -> false.
