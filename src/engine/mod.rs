@@ -100,6 +100,14 @@ impl Plan {
         }
     }
 
+    /// Marks the plan as the way back from the unfinished operation, so that it does not warn of it.
+    pub(crate) fn abandoning(mut self) -> Self {
+        if let Some(request) = &mut self.lease {
+            request.unfinished = None;
+        }
+        self
+    }
+
     /// The highest impact of all steps, or `ReadOnly` if there are no steps.
     pub fn impact(&self) -> Impact {
         self.steps.iter().map(|step| step.impact).max().unwrap_or(Impact::ReadOnly)

@@ -249,7 +249,7 @@ pub(crate) fn abandon(release: &Release, state: &ClusterState) -> Plan {
         summary: "abandon the rebuild".to_owned(),
         no_change_message: "nothing to abandon: no rebuild was interrupted".into(),
         next_steps,
-        ..Plan::new("rebuild", release, state, steps)
+        ..Plan::new("rebuild", release, state, steps).abandoning()
     }
 }
 

@@ -13,7 +13,7 @@ use lapin::options::{
     ConfirmSelectOptions, ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions,
 };
 use lapin::types::{AMQPValue, FieldTable};
-use lapin::{BasicProperties, Channel, Confirmation, Connection, ExchangeKind};
+use lapin::{BasicProperties, Channel, Confirmation, ExchangeKind};
 use tokio::time::{sleep, timeout};
 
 use crate::harness::amqp::Broker;
@@ -72,11 +72,11 @@ pub(super) struct Ledger {
 }
 
 /// The channels of one connection, with confirms.
-struct Client {
-    channel: Channel,
+struct Client<'a> {
+    channel: &'a Channel,
     /// On RabbitMQ 3 this is a second channel. mqctl's plans warn that a stream loses messages
     /// there if its publisher uses the same channel for other queues.
-    stream_channel: Channel,
+    stream_channel: &'a Channel,
 }
 
 /// Publishes in the background until it is dropped.
@@ -148,7 +148,7 @@ impl Ledger {
     pub(super) fn write_through(&self, pod: &str) {
         let number = self.next_number();
         let written = self.through(pod, async |client| {
-            declare_exchange(&client.channel, &exchange(number), false).await?;
+            declare_exchange(client.channel, &exchange(number), false).await?;
             self.publish_round(client, HASTE).await
         });
 
@@ -193,8 +193,7 @@ impl Ledger {
 
     /// Consumes a queue up to its last message, and compares that with the book.
     fn audit_queue(&self, pod: &str, queue: &str, last: u64, loss: &Loss) -> Result<(), String> {
-        let consumed =
-            self.through(pod, async |client| consume(&client.channel, queue, last).await);
+        let consumed = self.through(pod, async |client| consume(client.channel, queue, last).await);
         let consumed =
             consumed.map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
 
@@ -226,7 +225,7 @@ impl Ledger {
 
         let find = |name: String| {
             let found = self.through(self.pods[0], async |client| {
-                declare_exchange(&client.channel, &name, true).await
+                declare_exchange(client.channel, &name, true).await
             });
             found.err().map(|error| format!("the exchange `{name}` is lost: {error}"))
         };
@@ -239,7 +238,7 @@ impl Ledger {
         let declare = |pod: &&str| {
             let queue = classic_queue(pod);
             let declared = self.through(pod, async |client| {
-                self.declare_queue(&client.channel, &queue, "classic").await
+                self.declare_queue(client.channel, &queue, "classic").await
             });
             declared.err().map(|error| format!("{pod} declares no queue: {error}"))
         };
@@ -265,7 +264,7 @@ impl Ledger {
             .await
     }
 
-    async fn visit(&self, client: &Client, is_over: &AtomicBool) -> lapin::Result<()> {
+    async fn visit(&self, client: &Client<'_>, is_over: &AtomicBool) -> lapin::Result<()> {
         let begun = Instant::now();
         while begun.elapsed() < VISIT && !is_over.load(Ordering::SeqCst) {
             self.publish_round(client, HASTE).await?;
@@ -278,7 +277,7 @@ impl Ledger {
     /// the limit.
     async fn publish_round(
         &self,
-        client: &Client,
+        client: &Client<'_>,
         limit: Duration,
     ) -> lapin::Result<BTreeMap<String, u64>> {
         // A broker also confirms a message that reaches no queue. With this flag it returns the
@@ -290,7 +289,7 @@ impl Ledger {
         for queue in self.queues() {
             let number = self.next_number();
             let (key, body) = (queue.as_str().into(), number.to_string());
-            let channel = if queue == STREAM { &client.stream_channel } else { &client.channel };
+            let channel = if queue == STREAM { client.stream_channel } else { client.channel };
             let confirm = channel
                 .basic_publish(EXCHANGE.into(), key, options, body.as_bytes(), persistent.clone())
                 .await?;
@@ -309,17 +308,16 @@ impl Ledger {
     fn through<T>(
         &self,
         pod: &str,
-        work: impl AsyncFnOnce(&Client) -> lapin::Result<T>,
+        work: impl AsyncFnOnce(&Client<'_>) -> lapin::Result<T>,
     ) -> Result<T, String> {
         let broker = Broker::forward(&self.namespace, pod, PASSWORD)?.with_user(USER);
-        broker.try_connection(async |connection| {
-            let channel = open_with_confirms(connection).await?;
-            let stream_channel = if self.is_on_3_10 {
-                open_with_confirms(connection).await?
-            } else {
-                channel.clone()
-            };
-            work(&Client { channel, stream_channel }).await
+        let count = if self.is_on_3_10 { 2 } else { 1 };
+
+        broker.try_channels(count, async |channels| {
+            for channel in channels {
+                channel.confirm_select(ConfirmSelectOptions::default()).await?;
+            }
+            work(&Client { channel: &channels[0], stream_channel: &channels[count - 1] }).await
         })
     }
 
@@ -340,12 +338,6 @@ impl Ledger {
     fn book(&self) -> MutexGuard<'_, Book> {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-async fn open_with_confirms(connection: &Connection) -> lapin::Result<Channel> {
-    let channel = connection.create_channel().await?;
-    channel.confirm_select(ConfirmSelectOptions::default()).await?;
-    Ok(channel)
 }
 
 fn classic_queue(home: &str) -> String {

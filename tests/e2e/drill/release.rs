@@ -16,7 +16,7 @@ use crate::harness::world::{Credentials, NAME, World};
 const MOST_FIXES: usize = 3;
 
 /// No command undoes what these findings report, so they stay. The ledger checks what is lost.
-const PAST_EVENTS: [&str; 3] = ["VOLUME-REPLACED", "DATA-LOST", "BROKER-WARNING"];
+const PAST_EVENTS: [&str; 4] = ["VOLUME-REPLACED", "DATA-LOST", "BROKER-WARNING", "CLIENT-REFUSED"];
 
 pub(super) struct Release {
     /// Comes first, so that the node runs again when the namespace is deleted.

@@ -219,20 +219,25 @@ impl Broker {
         &self,
         work: impl AsyncFnOnce(&Channel) -> lapin::Result<T>,
     ) -> Result<T, String> {
-        self.try_connection(async |connection| work(&connection.create_channel().await?).await)
+        self.try_channels(1, async |channels| work(&channels[0]).await)
     }
 
-    /// The same for work that opens its own channels.
-    pub(crate) fn try_connection<T>(
+    /// The same for work on several channels of one connection.
+    pub(crate) fn try_channels<T>(
         &self,
-        work: impl AsyncFnOnce(&Connection) -> lapin::Result<T>,
+        count: usize,
+        work: impl AsyncFnOnce(&[Channel]) -> lapin::Result<T>,
     ) -> Result<T, String> {
         let address = self.url.clone();
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let session = async {
             let connection = Connection::connect(&address, ConnectionProperties::default()).await?;
-            let answer = work(&connection).await?;
+            let mut channels = Vec::new();
+            for _ in 0..count {
+                channels.push(connection.create_channel().await?);
+            }
+            let answer = work(&channels).await?;
             connection.close(200, "done".into()).await?;
             Ok::<T, lapin::Error>(answer)
         };

@@ -141,6 +141,7 @@ fn assert_ways_out(case: Case) {
             let ran = run(&world, line);
             let story = format!("{story}\n{}", ran.output());
             assert_eq!(ran.code, Some(0), "{story}");
+            assert!(!ran.stderr.contains("; finish it: "), "{story}");
             assert_whole(&world, &story);
         }
     }

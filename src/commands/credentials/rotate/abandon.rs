@@ -107,6 +107,6 @@ fn plan(input: &RotationInput<'_>) -> Plan {
         summary: format!("abandon the rotation; the old {kind} stays"),
         next_steps: vec![text!["the rotation is abandoned.   ", mqctl!["status", profile.name]]],
         timeout: input.timeout,
-        ..Plan::new("credentials rotate", release, state, steps)
+        ..Plan::new("credentials rotate", release, state, steps).abandoning()
     }
 }

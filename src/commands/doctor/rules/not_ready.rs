@@ -7,6 +7,7 @@ use crate::commands::doctor::failure;
 use crate::commands::doctor::finding::{Finding, Layer, pods_do};
 use crate::commands::doctor::remedy::Remedy;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration, names};
+use crate::commands::recover::strategy::{Strategy, evaluate};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::log::events;
@@ -14,7 +15,7 @@ use crate::release::catalogue::{self, Origin};
 use crate::release::lint;
 use crate::release::state::PodState;
 use crate::system::timestamp::Timestamp;
-use crate::text::mqctl;
+use crate::text::{Command, mqctl, text};
 
 /// Seconds within which a StatefulSet creates its pods.
 const POD_CREATION: i64 = 60;
@@ -121,27 +122,41 @@ fn not_ready(
     brokers: &[&BrokerSnapshot],
     remedy: Option<&Remedy>,
 ) -> Finding {
-    let (goal, fix) = match remedy {
-        Some(remedy) => ("start", remedy.fix.clone()),
-        None => ("become ready", mqctl!["logs", snapshot.profile.name, "--tail", "100"].into()),
+    let goal = if remedy.is_some() { "start" } else { "become ready" };
+    let logs = mqctl!["logs", snapshot.profile.name, "--tail", "100"];
+    let (code, fix, mut risk) = match (remedy, replacement(snapshot, brokers)) {
+        (Some(remedy), _) => (remedy.code, remedy.fix.clone(), remedy.risk.clone()),
+        (None, Some((replace, risk))) => {
+            (ErrorCode::NotReady, text![logs, "; if the cause is in its data: ", replace], risk)
+        }
+        (None, None) => (ErrorCode::NotReady, logs.into(), "none".to_owned()),
     };
+    if code != ErrorCode::DamagedData {
+        risk += "; never delete a volume to make a broker start";
+    }
 
     let pods = names(brokers);
     let title = format!("{} not {goal}: {reason}", pods_do(&pods, "does", "do"));
-    let (code, risk) = match remedy {
-        Some(remedy) => (remedy.code, remedy.risk.as_str()),
-        None => (ErrorCode::NotReady, "none"),
-    };
-    let warning = if code == ErrorCode::DamagedData {
-        ""
-    } else {
-        "; never delete a volume to make a broker start"
-    };
     Finding::error(code, title)
         .subjects(pods)
         .evidence_lines(evidence(brokers, remedy))
         .fix(fix)
-        .risk(format!("{risk}{warning}"))
+        .risk(risk)
+}
+
+/// The command that replaces a broker, and its loss, if that broker fails each start while the
+/// others run from the same template. Little but its volume differs then.
+fn replacement(snapshot: &Snapshot, brokers: &[&BrokerSnapshot]) -> Option<(Command, String)> {
+    let [broker] = brokers else { return None };
+    let has_same_template = snapshot.running().all(|peer| peer.pod.revision == broker.pod.revision);
+    let option = evaluate(Strategy::Replace, &snapshot.evidence, Some(broker.name()));
+    if !fails_again(broker) || !has_same_template || option.details.is_err() {
+        return None;
+    }
+
+    let name = &snapshot.profile.name;
+    let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", broker.name()];
+    Some((replace, format!("`replace` {}", option.risk)))
 }
 
 fn evidence(brokers: &[&BrokerSnapshot], remedy: Option<&Remedy>) -> Vec<String> {

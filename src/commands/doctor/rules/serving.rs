@@ -51,7 +51,8 @@ pub(super) fn loopback(snapshot: &Snapshot) -> Option<Finding> {
         }
     }
     if lines.is_empty() {
-        lines.push("listeners.tcp.default = 5672".to_owned());
+        let change = "remove the address from `listeners` in the brokers' configuration";
+        return Some(problem.clone().fix(snapshot.then_upgrade(change)));
     }
 
     let setting = Setting::new(Place::Configuration, &[], lines.join("\n"));

@@ -119,6 +119,16 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         zeroed_stream("one copy of a stream is zeroed", ON_MNESIA),
         Fault {
+            evidence: &["if the cause is in its data"],
+            lost_volumes: &[2],
+            ..Fault::new(
+                "a damage that mqctl does not know",
+                ON_MNESIA,
+                |release| zero(release, "rabbit@*/rabbit_serial"),
+                "NOT-READY",
+            )
+        },
+        Fault {
             evidence: &["schema.DAT", "give up the data of mq-2"],
             lost_volumes: &[2],
             ..Fault::new(

@@ -102,7 +102,7 @@ fn no_selector(release: &mut Release) {
 }
 
 fn loopback(release: &mut Release) {
-    let setting = json!("listeners.tcp.default = 127.0.0.1:5672");
+    let setting = json!("listeners.tcp.local = 127.0.0.1:5672");
     release.world.set_field("/values/configuration", setting);
     let ran = release.world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "30s"]);
     assert_ne!(ran.code, Some(0), "{}", ran.summary());
