@@ -126,7 +126,9 @@ impl Health<'_> {
         let is_selected = |pod: &&BrokerPod| {
             selector.iter().all(|(key, value)| pod.object.metadata.label(key) == Some(value))
         };
-        if !selector.is_empty() && ready.iter().any(is_selected) {
+        // A Service without ports only gives a DNS name, and needs no selector.
+        let lacks_selector = selector.is_empty() && !service.spec.ports.is_empty();
+        if !lacks_selector && ready.iter().any(is_selected) {
             return None;
         }
 
@@ -135,7 +137,7 @@ impl Health<'_> {
                 .patch_service("/spec/selector", &set.manifest["spec"]["selector"]["matchLabels"]),
             None => mqctl!["doctor", self.expected.profile],
         };
-        if selector.is_empty() {
+        if lacks_selector {
             return Some((
                 "it has no selector, so no new pod becomes its endpoint".to_owned(),
                 fix,

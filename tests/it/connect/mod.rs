@@ -16,9 +16,7 @@ use crate::harness::world::{PROFILE, World};
 
 fn with_ports(ports: &Value) -> World {
     let world = World::installed();
-    let mut service = objects::named("Service", "prodmq");
-    service["spec"]["ports"] = ports.clone();
-    world.object("service.prodmq", &service);
+    world.object("service.prodmq", &objects::service(ports));
     world
 }
 

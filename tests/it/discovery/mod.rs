@@ -31,9 +31,7 @@ pub fn without_mqctl(world: World) -> World {
             ], "volumeMounts": [{"name": "data", "mountPath": "/var/lib/rabbitmq"}]},
         ]);
     });
-    let mut service = objects::named("Service", "prodmq");
-    service["spec"]["ports"] = json!([{"name": "amqp", "port": 5672}]);
-    world.object("service.prodmq", &service);
+    world.object("service.prodmq", &objects::service(&json!([{"name": "amqp", "port": 5672}])));
 
     std::fs::remove_dir_all(world.path("work/profiles")).unwrap();
     world.remove("cluster/secret.prodmq-mqctl-credentials");

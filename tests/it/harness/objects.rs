@@ -28,7 +28,15 @@ pub fn stateful_set(ready: usize, digest: &str) -> Value {
 pub fn pod(name: &str, status: &Value) -> Value {
     let broker =
         json!({"name": "rabbitmq", "image": format!("rabbitmq:{}", mqctl::profile::Image::TAG)});
-    json!({"kind": "Pod", "metadata": {"name": name}, "spec": {"containers": [broker]}, "status": status})
+    let metadata = json!({"name": name, "labels": {"role": "bus"}});
+    json!({"kind": "Pod", "metadata": metadata, "spec": {"containers": [broker]}, "status": status})
+}
+
+/// Returns the Service that leads to each [`pod`].
+pub fn service(ports: &Value) -> Value {
+    let mut service = named("Service", "prodmq");
+    service["spec"] = json!({"selector": {"role": "bus"}, "ports": ports});
+    service
 }
 
 /// Returns the status of a pod whose broker container runs. The broker is ready or still starting.

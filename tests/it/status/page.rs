@@ -66,8 +66,8 @@ fn shows_the_phase_of_a_booting_broker() {
 #[test]
 fn shows_an_open_service_of_the_chart() {
     let world = World::installed();
-    let mut service = objects::named("Service", "prodmq");
-    service["spec"] = json!({"type": "LoadBalancer", "ports": [{"name": "amqp", "port": 5672}]});
+    let mut service = objects::service(&json!([{"name": "amqp", "port": 5672}]));
+    service["spec"]["type"] = json!("LoadBalancer");
     service["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
     world.object("service.prodmq", &service);
     let run = world.run(&["status", "prodmq"]).assert_exit(0);

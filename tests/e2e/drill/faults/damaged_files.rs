@@ -109,15 +109,9 @@ pub(super) fn rows() -> Vec<Fault> {
                 "DAMAGED-DATA",
             )
         },
-        Fault {
-            emptied: &["stream"],
-            ..zeroed_stream("the only copy of a stream is zeroed, 3.10", ONE_ON_3_10)
-        },
-        Fault {
-            emptied: &["stream"],
-            ..zeroed_stream("the only copy of a stream is zeroed", ONE_BROKER)
-        },
-        zeroed_stream("one copy of a stream is zeroed", ON_MNESIA),
+        zeroed_stream("the only copy of a stream is zeroed, 3.10", ONE_ON_3_10),
+        zeroed_stream("the only copy of a stream is zeroed", ONE_BROKER),
+        Fault::new("one copy of a stream is unreadable", ON_MNESIA, forbid_stream, "DAMAGED-DATA"),
         Fault {
             evidence: &["if the cause is in its data"],
             lost_volumes: &[2],
@@ -151,7 +145,11 @@ fn repaired(name: &'static str, setup: Setup, cause: fn(&mut Release)) -> Fault 
 
 fn zeroed_stream(name: &'static str, setup: Setup) -> Fault {
     let cause = |release: &mut Release| zero(release, STREAM_SEGMENT);
-    Fault { evidence: &[".segment is damaged"], ..Fault::new(name, setup, cause, "DAMAGED-DATA") }
+    Fault {
+        evidence: &[".segment is damaged"],
+        emptied: &["stream"],
+        ..Fault::new(name, setup, cause, "DAMAGED-DATA")
+    }
 }
 
 fn last_pod(release: &Release) -> &'static str {
