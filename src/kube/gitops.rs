@@ -12,6 +12,7 @@ use super::objects::{self, annotation};
 use super::op::Op;
 use super::target::Target;
 use crate::system::process::CommandSpec;
+use crate::text::Command;
 
 const SKIP_RECONCILE: &str = "argocd.argoproj.io/skip-reconcile";
 
@@ -75,16 +76,32 @@ impl GitSync {
         Self { kind, namespace, name: objects::name(object).to_owned(), state }
     }
 
+    /// Whether a plan that stops all brokers leaves it suspended.
+    pub(crate) fn stays_suspended(&self) -> bool {
+        matches!(self.state, SyncState::Active | SyncState::SuspendedByMqctl)
+    }
+
     pub fn set_suspended(&self, target: &Target, is_suspended: bool) -> Op {
-        Op::unchecked(self.patch(target, is_suspended, &[]))
+        Op::unchecked(self.patch(target, is_suspended, &[], kubectl::call))
     }
 
     /// Succeeds if the user may suspend it.
     pub fn try_suspension(&self, target: &Target) -> CommandSpec {
-        self.patch(target, true, &["--dry-run=server"])
+        self.patch(target, true, &["--dry-run=server"], kubectl::call)
     }
 
-    fn patch(&self, target: &Target, is_suspended: bool, flags: &[&str]) -> CommandSpec {
+    pub(crate) fn resume_command(&self, target: &Target) -> Command {
+        self.patch(target, false, &[], Target::kubectl)
+    }
+
+    /// `kubectl` turns the arguments into a call, or into a command to paste.
+    fn patch<T>(
+        &self,
+        target: &Target,
+        is_suspended: bool,
+        flags: &[&str],
+        kubectl: fn(&Target, &[&str]) -> T,
+    ) -> T {
         let owner = is_suspended.then(|| owner(target));
         let mut patch = json!({"metadata": {"annotations": {SUSPENDED_FOR: owner}}});
         if self.kind == SyncKind::Application {
@@ -100,7 +117,7 @@ impl GitSync {
         let args =
             ["patch", &object, "--field-manager", "mqctl", "--type", "merge", "--patch", &patch];
         let target = Target { namespace: self.namespace.clone(), ..target.clone() };
-        kubectl::call(&target, &[&args, flags].concat())
+        kubectl(&target, &[&args, flags].concat())
     }
 }
 

@@ -153,7 +153,7 @@ impl Call {
         // The script ignores its argument, which tells the reader of a plan what the command does.
         let shell = ["sh", "-s", self.function.name()];
         let stdin =
-            [vec![StdinPart::hidden("script", SCRIPT.to_owned())], self.shell_line()].concat();
+            [vec![StdinPart::hidden("script", SCRIPT.to_owned())], self.shell_line(pod)].concat();
 
         // The script first waits up to 8 seconds for a sign of life.
         kubectl::exec_with_input(target, pod, &shell, stdin)
@@ -165,8 +165,8 @@ impl Call {
         Op::in_pod(self.on(target, pod))
     }
 
-    /// A line for a script that begins with [`SCRIPT`].
-    pub(crate) fn shell_line(&self) -> Vec<StdinPart> {
+    /// A line for a script in this pod that begins with [`SCRIPT`].
+    pub(crate) fn shell_line(&self, pod: &str) -> Vec<StdinPart> {
         let name = self.function.name();
         vec![
             StdinPart::Text(format!("call_broker {} '", self.limit.as_secs())),
@@ -174,7 +174,7 @@ impl Call {
                 functions: vec!["mqctl_request:answer", name],
             })),
             StdinPart::Text(within_single_quotes(&format!(
-                ", Call('mqctl_request:answer', [Call, '{name}', <<"
+                ", Call('mqctl_request:answer', [Call, '{name}', \"{pod}\", <<"
             ))),
             StdinPart::Compressed(self.json()),
             StdinPart::Text(">>]).'\n".to_owned()),

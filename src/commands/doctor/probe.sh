@@ -15,7 +15,8 @@ for folder in "${RABBITMQ_MNESIA_BASE:-}" "${RABBITMQ_MNESIA_DIR%/*}" "$place"; 
 done
 # A pod that only reads has no RABBITMQ_NODENAME: the node's name is that of its folder.
 node=
-for folder in "$base/${RABBITMQ_NODENAME:-rabbit@$pod}" "$base/rabbit@$pod".* "$base"/*"@$pod" "$base"/*"@$pod".*; do
+for folder in "$base/${RABBITMQ_NODENAME:-rabbit@$pod}" "$base/rabbit@$pod".* "$base"/*"@$pod" "$base"/*"@$pod".* \
+  "$base/rabbit@$(uname -n)" "$base"/*@localhost; do
   case $folder in *-plugins-expand | *-feature_flags | *.pid | */mqctl-copy-of-*) continue ;; esac
   if [ -d "$folder" ]; then node=${folder##*/} && break; fi
 done

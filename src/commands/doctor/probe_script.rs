@@ -99,7 +99,7 @@ pub(crate) fn script(pod: &str, names: &ResourceNames) -> String {
 /// The script for a broker's container. It also asks the broker for the evidence of an outage.
 pub(crate) fn script_for_vm(pod: &BrokerPod, names: &ResourceNames) -> Vec<StdinPart> {
     let vm = if pod.state == PodState::Ready { "yes" } else { "waits" };
-    with_calls(variables(&pod.name, names, vm, &[]), None)
+    with_calls(&pod.name, variables(&pod.name, names, vm, &[]), None)
 }
 
 /// The script that also asks for the status. If the broker does not serve clients, it looks up the
@@ -111,7 +111,7 @@ pub(crate) fn doctor_script(
     secrets: &SecretStore,
 ) -> Vec<StdinPart> {
     let status = StatusQuery::default().with([Detail::Impaired]).call(username, secrets);
-    with_calls(variables(pod, names, "yes", &names.pods), Some(status))
+    with_calls(pod, variables(pod, names, "yes", &names.pods), Some(status))
 }
 
 /// The definitions that `probe.sh` expects, without its functions.
@@ -129,14 +129,14 @@ fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> St
 }
 
 /// Defines the two functions through which `probe.sh` calls the broker.
-fn with_calls(variables: String, status: Option<Call>) -> Vec<StdinPart> {
+fn with_calls(pod: &str, variables: String, status: Option<Call>) -> Vec<StdinPart> {
     let mut script = vec![StdinPart::Text(variables + broker::SCRIPT)];
 
     script.push(StdinPart::Text("ask_evidence() {\n".to_owned()));
-    script.extend(Function::ReadEvidence.without_input().shell_line());
+    script.extend(Function::ReadEvidence.without_input().shell_line(pod));
     script.push(StdinPart::Text("}\nask_status() {\n".to_owned()));
     match status {
-        Some(call) => script.extend(call.shell_line()),
+        Some(call) => script.extend(call.shell_line(pod)),
         None => script.push(StdinPart::Text("true\n".to_owned())),
     }
     script.push(StdinPart::Text("}\n".to_owned()));

@@ -245,6 +245,15 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
         _ => planner::retire(deletion, profile, None),
     };
 
+    // No `start` follows, which would resume it.
+    if let Some(sync) = state.git_sync.as_ref().filter(|sync| sync.stays_suspended()) {
+        let resume = sync.resume_command(&release.target);
+        plan.next_steps.push(text![
+            format!("{sync} stays suspended.   remove {} from Git, then: ", profile.name),
+            resume
+        ]);
+    }
+
     let ready: Vec<&str> = state.ready().collect();
     if !ready.is_empty() {
         export_first::if_possible(context, &mut plan, &ready)?;

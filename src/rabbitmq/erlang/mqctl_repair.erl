@@ -11,8 +11,12 @@ repair(#{<<"repair">> := Repair, <<"broker">> := Broker, <<"names">> := Names}) 
     mqctl_members:lock(),
 
     %% Members need a moment to start, and to elect a leader. All queues share this time.
-    Job = #{broker => binary_to_atom(Broker, utf8), deadline => erlang:monotonic_time(second) + 20},
+    Job = #{broker => subject(Repair, Broker), deadline => erlang:monotonic_time(second) + 20},
     repair(binary_to_atom(Repair, utf8), maps:from_list([ {Name, true} || Name <- Names ]), Job).
+
+
+subject(<<"delete">>, Lost) -> binary_to_atom(Lost, utf8);
+subject(_Repair, _ThisBroker) -> node().
 
 
 repair(start_vhosts, Wanted, _Job) ->

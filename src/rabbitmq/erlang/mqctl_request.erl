@@ -1,13 +1,13 @@
 %% The broker's end of a call: JSON in, one line out.
 -module(mqctl_request).
 
--export([answer/3]).
+-export([answer/4]).
 
 
 %% Prints `mqctl JSON`, or `mqctl-failure BASE64`. Both are ASCII, because the programs that relay the line differ in how
 %% they encode other text. A function that has encoded its result already returns `{json, Binary}`.
--spec answer(fun((atom(), [term()]) -> term()), atom(), binary()) -> ok.
-answer(Call, Function, CompressedInput) ->
+-spec answer(fun((atom(), [term()]) -> term()), atom(), string(), binary()) -> ok.
+answer(Call, Function, Pod, CompressedInput) ->
     %% RabbitMQ prints text when it boots, and must go on if the caller has gone.
     Caller = group_leader(),
     group_leader(whereis(user), self()),
@@ -15,13 +15,44 @@ answer(Call, Function, CompressedInput) ->
     Line =
         try
             Input = rabbit_json:decode(zlib:gunzip(CompressedInput)),
-            ["mqctl ", mqctl_text:escape_json(encode(Call(Function, [Input])))]
+            ["mqctl ", mqctl_text:escape_json(encode(with_pod_names(Call(Function, [Input]), Pod)))]
         catch
             Class:Reason:Stack -> ["mqctl-failure ", base64:encode(mqctl_errors:describe(Class, Reason, Stack))]
         end,
 
     group_leader(Caller, self()),
     io:put_chars(iolist_to_binary([Line, "\n"])).
+
+
+%% mqctl reads the pod of a broker from its node name. If that is `rabbit@localhost` or has an address, the answer names the
+%% broker `rabbit@POD.localhost`. Only brokers are atoms with such a name; the names that clients choose are binaries.
+with_pod_names(Result, Pod) ->
+    [_, Host] = string:split(atom_to_list(node()), "@"),
+    case hd(string:split(Host, ".")) of
+        Pod ->
+            Result;
+        _ ->
+            Hosts = lists:zip(nodes(), erpc:multicall(nodes(), inet, gethostname, [], 3000)),
+            Pods = [{node(), Pod} | [ {Peer, Name} || {Peer, {ok, {ok, Name}}} <- Hosts ]],
+            rename(Result, maps:from_list([ {Broker, with_pod(Broker, Name)} || {Broker, Name} <- Pods ]))
+    end.
+
+
+with_pod(Broker, Pod) ->
+    iolist_to_binary(string:replace(atom_to_list(Broker), "@", ["@", Pod, "."])).
+
+
+rename(Map, Names) when is_map(Map) -> maps:map(fun(Key, Value) -> rename_field(Key, Value, Names) end, Map);
+rename(List, Names) when is_list(List) -> [ rename(Element, Names) || Element <- List ];
+rename(Term, Names) -> maps:get(Term, Names, Term).
+
+
+%% An alarm is the text of a term that ends with its broker.
+rename_field(alarms, [_ | _] = Alarms, Names) ->
+    Replace = fun(Broker, Name, Alarm) -> re:replace(Alarm, ["\\Q", atom_to_list(Broker), "\\E(?='?})"], Name, [{return, binary}]) end,
+    [ maps:fold(Replace, Alarm, Names) || Alarm <- Alarms ];
+rename_field(_Key, Value, Names) ->
+    rename(Value, Names).
 
 
 encode({json, Json}) -> Json;

@@ -74,12 +74,13 @@ pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release
     context.release(Profile { name: workload.argument(context), ..discovered.into_profile()? })
 }
 
-/// While no broker is ready, each volume counts as a broker. People scale a StatefulSet down during
-/// an outage, and a recovery must not overlook the volume with the newest data.
+/// People scale a StatefulSet to one pod or none during an outage, and a recovery must not overlook
+/// the volume with the newest data. So each volume counts as a broker then. Beside a larger
+/// StatefulSet, further volumes are those that an earlier scale-down has left.
 fn usual_replicas(workload: &Workload, names: &RenderedNames, objects: &[Value]) -> u32 {
     let requested = workload.set.spec.replicas.unwrap_or(1);
-    let is_serving = requested > 0 && workload.set.status.ready_replicas > 0;
-    if let Some(replicas) = workload.saved_replicas.or(is_serving.then_some(requested)) {
+    let is_usual = requested > 1 || (requested == 1 && workload.set.status.ready_replicas > 0);
+    if let Some(replicas) = workload.saved_replicas.or(is_usual.then_some(requested)) {
         return replicas.max(1);
     }
 

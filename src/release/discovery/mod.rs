@@ -122,21 +122,22 @@ fn not_found(
 
     let names: Vec<&str> = existing.all.iter().map(|workload| workload.release.as_str()).collect();
     let similar = missing.and_then(|missing| nearest(&missing.name, &names));
-    let hint = if let Some(missing) =
-        missing.filter(|it| !it.existing.is_empty() && similar.is_none())
-    {
-        missing.hint()
-    } else if let Some(workload) = existing.named(similar).first() {
-        // A guess must not lead to a change of another release.
-        let command = if context.operation.is_some() { "status" } else { &context.globals.command };
-        Some(workload.command(context, command).into())
-    } else if searched.is_restricted {
-        Some("pass --namespace: you may not list statefulsets in all namespaces".into())
-    } else if let Some(missing) = missing {
-        missing.hint()
-    } else {
-        Some(mqctl!["init", "prodmq"].comment("creates profiles/prodmq.yaml"))
-    };
+    let hint =
+        if let Some(missing) = missing.filter(|it| !it.existing.is_empty() && similar.is_none()) {
+            missing.hint()
+        } else if let Some(workload) = existing.named(similar).first() {
+            // A guess must not lead to a change of another release.
+            let typed = context.globals.command.as_str();
+            let only_reads = context.operation.is_none() && profile::is_name_optional(typed);
+            let command = if only_reads { typed } else { "status" };
+            Some(workload.command(context, command).into())
+        } else if searched.is_restricted {
+            Some("pass --namespace: you may not list statefulsets in all namespaces".into())
+        } else if let Some(missing) = missing {
+            missing.hint()
+        } else {
+            Some(mqctl!["init", "prodmq"].comment("creates profiles/prodmq.yaml"))
+        };
     Failure { hints: Vec::from_iter(hint), ..Failure::new(kind, message) }
 }
 

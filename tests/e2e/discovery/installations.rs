@@ -46,7 +46,7 @@ pub(super) fn manifests(world: &World) {
     until_ready(world, "statefulset", NAME);
 }
 
-/// One broker with the defaults of its image, and with its cookie file on the volume.
+/// One broker with its cookie file on the volume. Its node name does not tell its pod.
 pub(super) fn single_broker(world: &World, kind: &str) {
     let mut objects = written_by_hand(world);
     let mut workload = objects.pop().expect("the StatefulSet");
@@ -56,11 +56,14 @@ pub(super) fn single_broker(world: &World, kind: &str) {
     let spec = workload["spec"].as_object_mut().expect("a spec");
     spec["replicas"] = json!(1);
     let broker = &mut spec["template"]["spec"]["containers"][1];
-    broker["env"] = json!([broker["env"][4]]);
+    broker["env"] =
+        json!([broker["env"][4], {"name": "RABBITMQ_NODENAME", "value": "rabbit@localhost"}]);
     broker["volumeMounts"] = json!([{"name": "disk", "mountPath": "/var/lib/rabbitmq"}]);
 
     if kind == "Deployment" {
         spec.remove("serviceName");
+        spec["template"]["spec"]["hostname"] = json!("bus");
+        spec["template"]["spec"]["containers"][1]["env"].as_array_mut().expect("a list").pop();
         let mut claim = spec.remove("volumeClaimTemplates").expect("templates")[0].take();
         claim["apiVersion"] = json!("v1");
         claim["kind"] = json!("PersistentVolumeClaim");

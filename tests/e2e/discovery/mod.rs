@@ -147,6 +147,8 @@ fn repairs_the_cookie_file(world: &mut World) {
     mqctl(world, "doctor --wait").expect(0);
 
     mqctl(world, "restart --yes").expect(0);
+    world.namespace.shell("mq-0", "rabbitmqctl stop_app");
+    follow_fix(world, "APP-STOPPED");
     assert_served(world);
 }
 
@@ -156,6 +158,8 @@ fn diagnoses_a_deployment(world: &mut World) {
 
     world.namespace.shell("deployment/mq", "rabbitmq-upgrade drain");
     follow_fix(world, "MAINTENANCE");
+    world.namespace.shell("deployment/mq", "rabbitmqctl set_disk_free_limit 900TB");
+    follow_fix(world, "DISK-ALARM");
     assert_served(world);
 
     assert!(mqctl(world, "logs").expect(0).stdout.contains("Server startup complete"));

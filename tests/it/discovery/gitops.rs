@@ -8,7 +8,10 @@ use crate::harness::world::World;
 const KUSTOMIZATION: &str = "kustomizations.kustomize.toolkit.fluxcd.io.apps";
 
 fn of_flux(spec: &Value, annotations: &Value) -> World {
-    let world = running();
+    with_flux(running(), spec, annotations)
+}
+
+pub fn with_flux(world: World, spec: &Value, annotations: &Value) -> World {
     change(&world, "statefulset.prodmq", |set| {
         set["metadata"]["labels"] = json!({
             "kustomize.toolkit.fluxcd.io/name": "apps",

@@ -7,7 +7,7 @@ use crate::harness::objects::{self, PASSWORD};
 use crate::harness::world::{PROFILE, World};
 use crate::{doctor, recover};
 
-mod gitops;
+pub mod gitops;
 mod login;
 
 pub fn change(world: &World, file: &str, edit: impl FnOnce(&mut Value)) {
@@ -116,6 +116,7 @@ fn a_mistyped_profile_is_corrected_instead_of_installed() {
 
     let report = world.run(&["doctor", "prodmq", "-o", "json"]).json();
     assert_eq!(report["findings"][0]["steps"], json!([{"profile": {"release": "orders"}}]));
+    assert!(report.to_string().contains("for a new release: mqctl install prodmq"), "{report:#}");
     for command in ["status", "connect"] {
         let output = world.run(&[command, "prodmq"]).output();
         assert!(output.contains("release: orders     if you mean rabbitmq/orders"), "{output}");
@@ -147,6 +148,14 @@ fn finds_the_release_while_a_recovery_has_deleted_its_statefulset() {
 fn counts_the_volumes_of_a_cluster_that_was_scaled_down_in_an_outage() {
     let world = after_a_shutdown();
     change(&world, "statefulset.prodmq", |set| set["spec"]["replicas"] = json!(1));
+    let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
+    assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report:#}");
+}
+
+#[test]
+fn a_volume_that_a_scale_down_has_left_is_no_broker() {
+    let world = after_a_shutdown();
+    world.object("persistentvolumeclaim.data-prodmq-4", &objects::claim("data-prodmq-4"));
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
     assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report:#}");
 }

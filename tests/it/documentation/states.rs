@@ -85,9 +85,8 @@ fn installed_by_helm() -> World {
 
 /// Adds ports to the client Service in this folder of the world.
 fn connectable(world: World, folder: &str) -> World {
-    let mut service = objects::named("Service", "prodmq");
-    service["spec"]["ports"] =
-        json!([{"name": "amqp", "port": 5672}, {"name": "management", "port": 15672}]);
+    let ports = json!([{"name": "amqp", "port": 5672}, {"name": "management", "port": 15672}]);
+    let service = objects::service(&ports);
     world.write(&format!("{folder}/service.prodmq"), &service.to_string());
     // `connect --ui` must not reach the real browser and clipboard.
     for program in ["open", "xdg-open", "pbcopy"] {

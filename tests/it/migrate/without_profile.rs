@@ -4,6 +4,7 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use super::{MOVE, RETIRE, said, to_be_left, without_secrets};
+use crate::discovery::gitops::with_flux;
 use crate::discovery::{change, without_mqctl};
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::world::World;
@@ -80,6 +81,17 @@ fn stops_a_wrapper_release_and_uninstalls_nothing() {
     let run = world.run(&RETIRE).assert_exit(0);
     assert!(!run.calls.iter().any(|call| call.fits("helm uninstall*")), "{run}");
     assert!(run.stdout.contains("statefulset/prodmq still exists"), "{run}");
+}
+
+#[test]
+fn a_retirement_says_how_to_resume_flux() {
+    let world = with_flux(written_by_hand(), &json!({}), &json!({}));
+    world.run(&MOVE).assert_exit(0);
+
+    let run = world.run(&RETIRE).assert_exit(0);
+    let last = run.stdout.lines().last().unwrap();
+    assert!(last.starts_with("Flux Kustomization `apps` stays suspended."), "{run}");
+    assert!(last.contains("--namespace flux-system patch") && last.contains(r#""suspend":null"#));
 }
 
 #[test]

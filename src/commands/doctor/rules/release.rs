@@ -6,7 +6,7 @@ use crate::error::code::ErrorCode;
 use crate::kube::operation_record::OperationKind;
 use crate::release::lint::survived;
 use crate::release::state::{PodState, ScaledToZero, Unfinished};
-use crate::text::{Text, mqctl};
+use crate::text::{Text, mqctl, text};
 
 /// Seconds without a new pod after which a rollout counts as stopped.
 const ROLLOUT_PAUSE: i64 = 600;
@@ -96,9 +96,17 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
         format!("no StatefulSet; existing volumes: {}", volumes.join(", "))
     };
 
+    let install = mqctl!["install", snapshot.profile.name];
+    let fix = match &snapshot.correction {
+        Some(correction) => {
+            text![correction, Text::remark(text!["; for a new release: ", install])]
+        }
+        None => install.into(),
+    };
+
     let finding = Finding::error(ErrorCode::NotInstalled, title)
         .evidence(evidence)
-        .fix(snapshot.correction.clone().unwrap_or(mqctl!["install", snapshot.profile.name].into()))
+        .fix(fix)
         .risk(risk_of_a_start(snapshot));
     Some(finding)
 }

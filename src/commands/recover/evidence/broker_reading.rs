@@ -89,18 +89,27 @@ impl BrokerReading {
         let section = |name: &str| sections.get(name).map(String::as_str).unwrap_or_default();
         let written: BTreeMap<String, Timestamp> = times.lines().filter_map(parse_time).collect();
         let first_list = section("cluster_nodes.config").split(']').next().unwrap_or_default();
+
+        // A node name need not contain its pod, as `rabbit@localhost` shows.
+        let pod = value_of(id, "pod");
+        let with_own_pod = |pods: Vec<String>| {
+            let own = |name: String| if name == pod_of(node) { pod.to_owned() } else { name };
+            pods.into_iter().map(own).collect()
+        };
+
         let cookie = first_line(section("cookie")).and_then(Fingerprint::from_hex);
         let vm_answer = section("vm").lines().find_map(|line| line.strip_prefix("mqctl "));
         let vm_error = section("vm").lines().find_map(|line| line.strip_prefix("silent "));
 
         Ok(Self {
-            pod: value_of(id, "pod").to_owned(),
+            pod: pod.to_owned(),
             node: node.to_owned(),
             taken: Timestamp(value_of(id, "now").parse().unwrap_or_default()),
             store: detect_store(section("flags"), &written),
             flags: parse_flags(section("flags")).unwrap_or_default(),
-            members: pods_in(first_list),
-            running_at_shutdown: parse_pod_list(section("nodes_running_at_shutdown")),
+            members: with_own_pod(pods_in(first_list)),
+            running_at_shutdown: parse_pod_list(section("nodes_running_at_shutdown"))
+                .map(with_own_pod),
             misplaced: first_line(section("elsewhere")).map(str::to_owned),
             peer_events: parse_peer_events(section("peers")),
             tables: section("tables").trim().parse().ok(),
