@@ -10,7 +10,7 @@ use crate::release::state::PodState;
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::units::named;
 use crate::text::printable::one_line;
-use crate::text::{Text, mqctl};
+use crate::text::{Text, mqctl, text};
 use crate::ui::output::format_bytes;
 
 impl ExpectedHealth {
@@ -128,7 +128,10 @@ impl<'a> Health<'a> {
         let finding = Finding::error(ErrorCode::Loopback, title)
             .subjects(pods)
             .evidence("each listener for AMQP has a loopback address, which no other pod reaches")
-            .fix(mqctl!["doctor", self.expected.profile]);
+            .fix(text![
+                "remove the address from the listeners in the brokers' configuration, then: ",
+                mqctl!["upgrade", self.expected.profile]
+            ]);
         Some(finding)
     }
 

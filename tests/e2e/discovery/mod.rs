@@ -158,7 +158,7 @@ fn diagnoses_a_deployment(world: &mut World) {
 
     world.namespace.shell("deployment/mq", "rabbitmq-upgrade drain");
     follow_fix(world, "MAINTENANCE");
-    world.namespace.shell("deployment/mq", "rabbitmqctl set_disk_free_limit 900TB");
+    world.namespace.shell("deployment/mq", "rabbitmqctl set_disk_free_limit 900000GB");
     follow_fix(world, "DISK-ALARM");
     assert_served(world);
 

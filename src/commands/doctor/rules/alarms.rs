@@ -124,7 +124,7 @@ fn set_limit(
 
 /// Returns the fix for a setting that restarts the brokers. An alarm makes the readiness probes of
 /// most charts fail, and Kubernetes replaces such pods only with the policy `Parallel`.
-pub(super) fn roll_out(snapshot: &Snapshot, setting: Setting) -> Text {
+fn roll_out(snapshot: &Snapshot, setting: Setting) -> Text {
     let mut changes = in_profile(snapshot, &[setting]);
     let mut upgrade = mqctl!["upgrade", snapshot.profile.name];
 

@@ -97,7 +97,6 @@ pub const RULES: &[(Layer, Rule)] = &[
     ),
     (Layer::Cluster, Release(cluster::metadata_lost)),
     (Layer::Cluster, Release(cluster::split)),
-    (Layer::Broker, Release(serving::loopback)),
     (Layer::Broker, Several(alarms::raised)),
     (Layer::Broker, Several(broker::memory)),
     (Layer::Broker, Several(queues::queues)),

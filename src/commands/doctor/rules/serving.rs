@@ -1,7 +1,5 @@
 //! The rules that report problems of the verdict itself, and brokers that run without being ready.
 
-use super::alarms::roll_out;
-use crate::chart::settings::{Place, Setting};
 use crate::commands::doctor::finding::{Finding, Layer};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, USUAL_START};
 use crate::error::code::ErrorCode;
@@ -21,9 +19,10 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
                 (Layer::Cluster, false)
             }
             ErrorCode::MetadataStore => (Layer::Cluster, true),
-            ErrorCode::OtherData | ErrorCode::Listener | ErrorCode::DamagedData => {
-                (Layer::Broker, false)
-            }
+            ErrorCode::OtherData
+            | ErrorCode::Listener
+            | ErrorCode::Loopback
+            | ErrorCode::DamagedData => (Layer::Broker, false),
             ErrorCode::StreamCoordinator => (Layer::Broker, true),
             ErrorCode::NoEndpoints => (Layer::Access, false),
             _ => continue,
@@ -38,27 +37,7 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     findings
 }
 
-/// Adds the fix to the problem of the verdict: the same listeners without their addresses.
-pub(super) fn loopback(snapshot: &Snapshot) -> Option<Finding> {
-    let problem = snapshot.problems.iter().find(|problem| problem.code == ErrorCode::Loopback)?;
-
-    let mut lines = Vec::new();
-    for (key, value) in snapshot.profile.broker_settings().lines {
-        if let Some((_address, port)) = value.rsplit_once(':')
-            && key.starts_with("listeners.")
-        {
-            lines.push(format!("{key} = {port}"));
-        }
-    }
-    if lines.is_empty() {
-        let change = "remove the address from `listeners` in the brokers' configuration";
-        return Some(problem.clone().fix(snapshot.then_upgrade(change)));
-    }
-
-    let setting = Setting::new(Place::Configuration, &[], lines.join("\n"));
-    Some(problem.clone().fix(roll_out(snapshot, setting)))
-}
-
+/// The verdict has this finding only if it is an error.
 pub(super) fn closed_vhosts(snapshot: &Snapshot) -> Option<Finding> {
     snapshot.running().find_map(|broker| {
         let serving = broker.probe.answer.as_ref()?.serving.as_ref()?;

@@ -111,14 +111,21 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         zeroed_stream("the only copy of a stream is zeroed, 3.10", ONE_ON_3_10),
         zeroed_stream("the only copy of a stream is zeroed", ONE_BROKER),
-        Fault::new("one copy of a stream is unreadable", ON_MNESIA, forbid_stream, "DAMAGED-DATA"),
+        Fault::new(
+            "one copy of a stream is zeroed",
+            ON_MNESIA,
+            zero_running_member,
+            "DAMAGED-DATA",
+        ),
         Fault {
             evidence: &["if the cause is in its data"],
             lost_volumes: &[2],
             ..Fault::new(
                 "a damage that mqctl does not know",
                 ON_MNESIA,
-                |release| zero(release, "rabbit@*/rabbit_serial"),
+                |release| {
+                    damage(release, "cd rabbit@*.local; rm rabbit_serial; mkdir rabbit_serial")
+                },
                 "NOT-READY",
             )
         },
@@ -203,6 +210,13 @@ fn forbid_store(release: &mut Release) {
 
 fn forbid_stream(release: &mut Release) {
     damage(release, &format!("chmod 000 {STREAM_SEGMENT}"));
+}
+
+/// At its next start the member would take the messages from its leader by itself.
+fn zero_running_member(release: &mut Release) {
+    let script =
+        format!("dd if=/dev/zero of=$(echo {DATA}/{STREAM_SEGMENT}) bs=100 count=1 conv=notrunc");
+    release.world.namespace.shell(last_pod(release), &script);
 }
 
 fn zero_coordinator(release: &mut Release) {

@@ -7,6 +7,8 @@ use crate::drill::release::Release;
 use crate::harness::outage::eval;
 use crate::harness::world::NAME;
 
+const ADVANCED: &str = "/values/advancedConfiguration";
+
 pub(super) fn rows() -> Vec<Fault> {
     vec![
         Fault {
@@ -26,7 +28,10 @@ pub(super) fn rows() -> Vec<Fault> {
             evidence: &["it has no selector"],
             ..Fault::new("the Service has no selector", ONE_BROKER, no_selector, "NO-ENDPOINTS")
         },
-        Fault::new("the broker listens on localhost", ONE_BROKER, loopback, "LOOPBACK"),
+        Fault {
+            repair: Some(|release| release.world.set_field(ADVANCED, json!(""))),
+            ..Fault::new("the broker listens on localhost", ONE_BROKER, loopback, "LOOPBACK")
+        },
         Fault::new("a virtual host allows no connection", ONE_BROKER, close_vhost, "VHOST-CLOSED"),
         Fault {
             evidence: &["its port 5672 leads to 5999"],
@@ -102,8 +107,8 @@ fn no_selector(release: &mut Release) {
 }
 
 fn loopback(release: &mut Release) {
-    let setting = json!("listeners.tcp.local = 127.0.0.1:5672");
-    release.world.set_field("/values/configuration", setting);
+    let setting = json!(r#"[{rabbit, [{tcp_listeners, [{"127.0.0.1", 5672}]}]}]."#);
+    release.world.set_field(ADVANCED, setting);
     let ran = release.world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "30s"]);
     assert_ne!(ran.code, Some(0), "{}", ran.summary());
 }
