@@ -104,6 +104,7 @@ error_codes! {
     CliHung = "CLI-HUNG",
     DiskAlarm = "DISK-ALARM",
     Ephemeral = "EPHEMERAL",
+    NodeName = "NODE-NAME",
     TwoNodes = "TWO-NODES",
     Retention = "RETENTION",
     Grace = "GRACE",

@@ -80,6 +80,13 @@ impl Target {
         self.kubectl(&["exec", pod, "--container", &self.container, "--"]).args(command)
     }
 
+    /// Returns the command that creates a Service for AMQP in front of all brokers.
+    pub(crate) fn expose(&self, pod: &str, service: &str) -> Command {
+        let name = format!("--name={service}");
+        let selector = format!("--selector={}", self.broker_selector);
+        self.kubectl(&["expose", "pod", pod, "--port=5672", &name, &selector])
+    }
+
     /// Returns the command of `exec` for a program that asks the user a question.
     pub fn exec_interactive(&self, pod: &str, command: &[&str]) -> Command {
         self.kubectl(&["exec", "-it", pod, "--container", &self.container, "--"]).args(command)

@@ -11,8 +11,10 @@ use crate::chart::{
     ValuesLayout,
 };
 use crate::kube::objects::pod::PodSpec;
+use crate::kube::target::Target;
 use crate::system::secret::SecretKind;
 use crate::system::units::ReleaseName;
+use crate::text::Command;
 
 /// What the live objects say about a release. A bundle contains it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +37,9 @@ pub struct Discovered {
     pub names: RenderedNames,
     /// The only pod of a Deployment. `None` for a StatefulSet.
     pub pod_of_deployment: Option<String>,
+    /// The workload requests no pod.
+    #[serde(default)]
+    pub is_scaled_to_zero: bool,
     /// The volume claim of the only broker, if no template creates it.
     pub single_claim: Option<String>,
     /// The pod template, which leads to the credentials and may contain them.
@@ -104,6 +109,10 @@ impl Discovered {
         } else {
             format!("statefulset/{}", self.names.stateful_set)
         }
+    }
+
+    pub(crate) fn scale(&self, target: &Target, replicas: u32) -> Command {
+        target.kubectl(&["scale", &self.object(), &format!("--replicas={replicas}")])
     }
 
     /// Where a change must be repeated so that it lasts.

@@ -31,6 +31,8 @@ evaluate() { # SECONDS EXPRESSION
       124 | 137) return 124 ;;
     esac
   fi
+  # The CLI would create a missing cookie file as the user of this shell, and a starting broker could not read it.
+  [ -e "${HOME:-}/.erlang.cookie" ] || export HOME=/tmp
   # The wrapper script of RabbitMQ 4 passes its standard input on only if it has exactly one argument.
   printf '%s' "$2" | timeout -k 2 "$1" rabbitmqctl eval
 }

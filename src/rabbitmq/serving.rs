@@ -1,5 +1,7 @@
 //! The part of a broker's status that tells whether it serves clients.
 
+use std::path::Path;
+
 use serde::Deserialize;
 
 use crate::text::printable::one_line;
@@ -56,13 +58,18 @@ impl DamagedFile {
 
     /// What the repair loses, if anything.
     pub(crate) fn loss(&self) -> Option<String> {
-        if self.is_forbidden || self.has_copies {
+        // The index of a stream is written again from its segment.
+        let is_index = Path::new(&self.path).extension().is_some_and(|ending| ending == "index");
+        if self.is_forbidden || self.has_copies || is_index {
             return None;
         }
 
         let owner = self.owner();
         Some(match self.stream {
-            Some(_) => format!("{owner} loses the messages in this file from the damage on"),
+            Some(_) => format!(
+                "{owner} loses the messages from the damage to the end of its segment; if a \
+                 newer segment follows, it loses all older ones too"
+            ),
             None => format!("{owner} lose their unreadable and their transient messages"),
         })
     }

@@ -369,6 +369,8 @@ impl BrokerSnapshot {
     pub fn state(&self) -> String {
         match self.pod.state {
             PodState::Booting(_) => self.phase().to_string(),
+            // A pod without a readiness probe is ready from the start.
+            PodState::Ready if !self.runs() => self.phase().to_string(),
             ref other => other.to_string(),
         }
     }

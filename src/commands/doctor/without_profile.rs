@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::finding::{Finding, with_remark};
 use super::snapshot::{BrokerSnapshot, Snapshot};
+use crate::error::code::ErrorCode;
 use crate::profile::discovered::Discovered;
 use crate::release::state::PodState;
 use crate::text::{Command, FixStep, Text, mqctl, text};
@@ -26,6 +27,10 @@ const WITHOUT_PROFILE: [&str; 11] = [
 /// Replaces a fix that needs a profile. Its first commands stay if they need none.
 pub(super) fn adapt(finding: &mut Finding, snapshot: &Snapshot) {
     let Some(discovered) = &snapshot.profile.discovered else { return };
+    if finding.code == ErrorCode::ScaledToZero && snapshot.profile.is_deployment() {
+        finding.fix = discovered.scale(&snapshot.target, 1).into();
+    }
+
     let steps = finding.fix.steps();
     let possible: Vec<Command> = steps.iter().map_while(possible_command).collect();
     if possible.len() == steps.len() {
@@ -38,6 +43,10 @@ pub(super) fn adapt(finding: &mut Finding, snapshot: &Snapshot) {
     } else if discovered.is_managed {
         let restore = text![mqctl!["init", name], ", then: ", mqctl!["doctor", name]];
         with_remark(restore, "the fix needs the profile")
+    } else if finding.code == ErrorCode::NoEndpoints {
+        let expose =
+            snapshot.target.expose(&snapshot.names.pods[0], snapshot.names.client_service());
+        lasting(expose.into(), discovered)
     } else {
         let change = match finding.fix.settings()[..] {
             [] => format!("correct it in {}", discovered.source()),

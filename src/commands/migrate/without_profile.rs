@@ -200,11 +200,8 @@ fn require_service(old: &OldRelease<'_>) -> Result<(), Failure> {
 
     let name = old.release.name();
     let message = format!("`{name}` has no Service through which the shovels could connect");
-    let service = format!("--name={name}-amqp");
-    let selector = format!("--selector={}", old.release.target.broker_selector);
-    let expose = ["expose", "pod", &old.endpoint.pod, "--port=5672", &service, &selector];
-    Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(old.release.target.kubectl(&expose)))
+    let expose = old.release.target.expose(&old.endpoint.pod, &format!("{name}-amqp"));
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(expose))
 }
 
 /// Keeps a mirror of the official image, but no tag such as `4` that may mean a newer version by now.

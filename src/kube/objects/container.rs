@@ -36,6 +36,15 @@ impl Container {
         self.env.iter().filter(|variable| variable.name == name).find_map(EnvVar::value)
     }
 
+    /// Returns whether Kubernetes writes the address of the pod into this variable.
+    pub(crate) fn has_pod_address_in(&self, name: &str) -> bool {
+        let value = self.variable(name).unwrap_or_default();
+        self.env.iter().any(|other| {
+            other.value_from.field_ref.field_path == "status.podIP"
+                && value.contains(&format!("$({})", other.name))
+        })
+    }
+
     /// Counts what points to a RabbitMQ server. An exporter, the operator, a client or another
     /// AMQP server has at most one of these signs.
     pub(super) fn signs_of_broker(&self) -> usize {
@@ -103,6 +112,13 @@ impl EnvVar {
 pub struct EnvVarSource {
     pub secret_key_ref: Option<SecretSource>,
     pub config_map_key_ref: Option<SecretSource>,
+    field_ref: FieldRef,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(default, rename_all = "camelCase")]
+struct FieldRef {
+    field_path: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]

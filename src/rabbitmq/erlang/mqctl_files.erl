@@ -14,7 +14,7 @@ damaged() ->
     InStreams = [ describe(Finding, mqctl_queues:names(Stream), mqctl_versions:member_brokers(Stream) =/= [node()])
                   || Stream <- mqctl_queues:streams(), Finding <- damaged_in_stream(Stream) ],
     InStores = [ describe(Finding, [mqctl_text:from_bytes(Vhost), null], false)
-                 || Indexes <- [store_indexes()], Vhost <- rabbit_vhost:list_names(), Finding <- damaged_in_store(Vhost, Indexes) ],
+                 || Tables <- [store_tables()], Vhost <- rabbit_vhost:list_names(), Finding <- damaged_in_store(Vhost, Tables) ],
     InStreams ++ InStores.
 
 
@@ -23,70 +23,85 @@ describe({File, Fault}, [Vhost, Stream], HasCopies) ->
     #{path => mqctl_text:from_bytes(Path), isForbidden => Fault =:= forbidden, vhost => Vhost, stream => Stream, hasCopies => HasCopies}.
 
 
-%% A member needs its first and its last segment to start. Source: rabbitmq/osiris, `osiris_log`.
+%% Reads the beginnings of the oldest 100 segments and of the newest one, and of their indexes.
+%% Source: rabbitmq/osiris, `osiris_log`.
 -spec damaged_in_stream(tuple()) -> [finding()].
 damaged_in_stream(Stream) ->
     Folder = stream_folder(Stream),
-
-    %% A new file is empty for a moment, and the retention deletes old ones.
     [ {File, fault(Read)}
-      || {Pattern, Magic} <- [{"*.segment", <<"OSIL">>}, {"*.index", <<"OSII">>}],
-         [First | _] = Names <- [filelib:wildcard(Pattern, Folder)],
-         Name <- lists:usort([First, lists:last(Names)]),
+      || Pattern <- ["*.segment", "*.index"],
+         [Newest | Older] <- [lists:reverse(filelib:wildcard(Pattern, Folder))],
+         Name <- lists:sublist(lists:reverse(Older), 100) ++ [Newest],
          File <- [filename:join(Folder, Name)],
-         Read <- [read(File, 0, 4)],
-         not lists:member(Read, [{ok, Magic}, eof, {error, enoent}]),
+         Read <- [read(File, 0, 9)],
+         not is_stream_file(Read, Name =:= Newest),
          is_fault_of_file(Read) ].
+
+
+%% The first chunk of a segment follows its header. The newest files may still be empty, and the retention deletes old ones.
+is_stream_file({ok, <<"OSIL", _Version:32, 16#50>>}, _IsNewest) -> true;
+is_stream_file({ok, <<"OSIL", _Version:32>>}, IsNewest) -> IsNewest;
+is_stream_file({ok, <<"OSII", _/binary>>}, _IsNewest) -> true;
+is_stream_file(eof, IsNewest) -> IsNewest;
+is_stream_file(Read, _IsNewest) -> Read =:= {error, enoent}.
 
 
 %% The store of a virtual host has the messages above 4 KiB of its classic queues. It trusts its index after a clean stop. A
 %% queue then crashes at each attempt to deliver a message that is not where the index says.
 %%
-%% Looks for a sample of the messages. Source: RabbitMQ, `rabbit_msg_store`.
+%% Looks for the messages beyond the ends of their files, and for a sample of the others. Source: RabbitMQ, `rabbit_msg_store`.
 -spec damaged_in_store(binary()) -> [finding()].
 damaged_in_store(Vhost) ->
-    damaged_in_store(Vhost, store_indexes()).
+    damaged_in_store(Vhost, store_tables()).
 
 
-damaged_in_store(Vhost, Indexes) ->
+damaged_in_store(Vhost, Tables) ->
     Store = (catch rabbit_vhost_msg_store:vhost_store_pid(Vhost, msg_store_persistent)),
-    case Indexes of
-        #{Store := Index} ->
+    case Tables of
+        #{{Store, rabbit_msg_store_ets_index} := Index, {Store, rabbit_msg_store_cur_file} := Cache} ->
             Folder = filename:join(rabbit_vhost:msg_store_dir_path(Vhost), "msg_store_persistent"),
-            Misplaced = fun(Locations) -> [ Location || Location <- Locations, check_message(Folder, Index, Location) =/= [] ] end,
 
-            %% A message may still be in the store's buffer, or on its way to another place.
-            Unwritten = Misplaced(sample(Index)),
-            Moving = Misplaced([ Location || Unwritten =/= [], has_flushed(Store), Location <- Unwritten ]),
-            Moving =/= [] andalso timer:sleep(1000),
-            lists:usort(lists:append([ check_message(Folder, Index, Location) || Location <- Moving ]));
+            %% The newest messages are delivered from a cache, and may not be in their file yet.
+            Stored = [ Location || Location <- suspects(Folder, Index), not ets:member(Cache, element(2, Location)) ],
+
+            %% The store may be moving a message to another place.
+            Misplaced = [ Location || Location <- Stored, check_message(Folder, Index, Location) =/= [] ],
+            Misplaced =/= [] andalso timer:sleep(1000),
+            lists:usort(lists:append([ check_message(Folder, Index, Location) || Location <- Misplaced ]));
         _ ->
             []
     end.
 
 
-%% The index of each store, by its process. The tables have no registered names.
-store_indexes() ->
+%% The tables of all stores, by their process and their name. They are not registered under these names.
+store_tables() ->
     Tables = ets:all(),
     Names = lists:zipwith(fun ets:info/2, Tables, lists:duplicate(length(Tables), name)),
-    maps:from_list([ {ets:info(Table, owner), Table} || {Table, rabbit_msg_store_ets_index} <- lists:zip(Tables, Names) ]).
+    maps:from_list([ {{ets:info(Table, owner), Name}, Table}
+                     || {Table, Name} <- lists:zip(Tables, Names), Name =:= rabbit_msg_store_ets_index orelse Name =:= rabbit_msg_store_cur_file ]).
 
 
-has_flushed(Store) ->
-    Store ! sync,
-    is_boolean(catch gen_server2:call(Store, successfully_recovered_state, 2000)).
-
-
-%% A record begins with its size and the id of its message.
-check_message(Folder, Index, {msg_location, Id, _References, Number, Offset, _Size} = Location) ->
+%% A record begins with its size and the id of its message, and ends with the byte 255.
+check_message(Folder, Index, {msg_location, Id, _References, Number, Offset, Size} = Location) ->
     File = filename:join(Folder, integer_to_list(Number) ++ ".rdq"),
-    Read = read(File, Offset + 8, byte_size(Id)),
-    [ {File, fault(Read)} || Read =/= {ok, Id}, is_fault_of_file(Read), ets:lookup(Index, Id) =:= [Location] ].
+    [ {File, fault(Read)}
+      || {Position, Expected} <- [{Offset + 8, Id}, {Offset + Size - 1, <<255>>}],
+         Read <- [read(File, Position, byte_size(Expected))],
+         Read =/= {ok, Expected},
+         is_fault_of_file(Read),
+         ets:lookup(Index, Id) =:= [Location] ].
 
 
-sample(Index) ->
-    IsStored = [{'>', '$1', 0}, {is_integer, '$2'}],
-    case ets:select(Index, [{{msg_location, '_', '$1', '$2', '_', '_'}, IsStored, ['$_']}], 50) of
+suspects(Folder, Index) ->
+    Sizes = maps:from_list([ {Number, filelib:file_size(filename:join(Folder, Name))}
+                             || Name <- filelib:wildcard("*.rdq", Folder), {Number, ".rdq"} <- [string:to_integer(Name)] ]),
+    IsBeyondEnd = {'orelse', {'not', {is_map_key, '$2', {const, Sizes}}}, {'>', {'+', '$3', '$4'}, {map_get, '$2', {const, Sizes}}}},
+    some_locations(Index, IsBeyondEnd) ++ some_locations(Index, true).
+
+
+some_locations(Index, Condition) ->
+    IsStored = [{'>', '$1', 0}, {is_integer, '$2'}, Condition],
+    case ets:select(Index, [{{msg_location, '_', '$1', '$2', '$3', '$4'}, IsStored, ['$_']}], 25) of
         {Locations, _Continuation} -> Locations;
         '$end_of_table' -> []
     end.

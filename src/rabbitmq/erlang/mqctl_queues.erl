@@ -4,7 +4,7 @@
 %% the queues whose process does not answer.
 -module(mqctl_queues).
 
--export([list/1, report/2, all/0, shared/0, streams/0, type/1, names/1, title/1, members/1, declared_size/1, counts/1]).
+-export([list/1, report/2, all/0, shared/0, streams/0, type/1, names/1, title/1, members/1, current/1, declared_size/1, counts/1]).
 -export([is_impaired/2, has_opened_files/1]).
 
 -type queue() :: tuple().
@@ -213,8 +213,16 @@ title(Queue) ->
 %% The brokers that should have a member. The record of the queue is read again, because a change leaves it outdated.
 -spec members(queue()) -> [node()].
 members(Queue) ->
-    {ok, Current} = rabbit_amqqueue:lookup(amqqueue:get_name(Queue)),
-    mqctl_versions:member_brokers(Current).
+    mqctl_versions:member_brokers(current(Queue)).
+
+
+%% A queue that failed to recover has only its durable record.
+-spec current(queue()) -> queue().
+current(Queue) ->
+    case rabbit_amqqueue:lookup(amqqueue:get_name(Queue)) of
+        {ok, Current} -> Current;
+        _ -> Queue
+    end.
 
 
 %% The number of members that a queue was declared with. By default a stream has one on each broker, but three are enough.

@@ -236,7 +236,7 @@ restart_broker() ->
 
 
 is_stored(Queue) ->
-    [{_, All}, {_, Persistent}] = rabbit_amqqueue:info(current(Queue), [messages, messages_persistent]),
+    [{_, All}, {_, Persistent}] = rabbit_amqqueue:info(mqctl_queues:current(Queue), [messages, messages_persistent]),
     All =:= Persistent.
 
 
@@ -259,15 +259,7 @@ server(Queue, #{broker := Broker}) ->
 
 
 leader(Queue) ->
-    amqqueue:get_pid(current(Queue)).
-
-
-%% A queue that failed to recover has only its durable record.
-current(Queue) ->
-    case rabbit_amqqueue:lookup(amqqueue:get_name(Queue)) of
-        {ok, Current} -> Current;
-        _ -> Queue
-    end.
+    amqqueue:get_pid(mqctl_queues:current(Queue)).
 
 
 soon(Holds, #{deadline := Deadline} = Job) ->

@@ -10,30 +10,42 @@
 %% index lists, and it empties the index of a segment that it cannot open. A corrected mode alone would thus lose all messages.
 -spec repair(string()) -> ok.
 repair(Name) ->
-    [Segment, Index] = Files = [Name ++ ".segment", Name ++ ".index"],
+    [Segment, Index] = Files = files([Name]),
     [ mqctl_files:keep_copy(File) || File <- Files, filelib:is_file(File) ],
 
     {ok, Device} = file:open(Segment, [read, write, raw, binary]),
-    Records = index_records(Device, 8, []),
+    {Records, NextOffset} = index_records(Device, 8, [], none),
     ok = file:pwrite(Device, 0, <<"OSIL", 1:32>>),
     ok = file:close(Device),
 
-    case Records of
-        [] -> lists:foreach(fun file:delete/1, [Index, Segment]);
-        _ -> ok = file:write_file(Index, [<<"OSII", 1:32>> | Records], [sync])
+    %% No consumer gets past a gap. The name of a segment is its first offset.
+    Names = lists:map(fun filename:rootname/1, filelib:wildcard(filename:join(filename:dirname(Name), "*.segment"))),
+    {Older, [Name | Newer]} = lists:splitwith(fun(Other) -> Other =/= Name end, Names),
+    HasGap = Newer =/= [] andalso list_to_integer(filename:basename(hd(Newer))) =/= NextOffset,
+    HasGap andalso [ mqctl_files:set_aside(File) || File <- files(Older) ],
+
+    case HasGap orelse Records =:= [] of
+        true -> lists:foreach(fun file:delete/1, [Index, Segment]);
+        false -> ok = file:write_file(Index, [<<"OSII", 1:32>> | Records], [sync])
     end.
 
 
-index_records(Device, Position, Records) ->
+files(Names) ->
+    [ Name ++ Extension || Name <- Names, Extension <- [".segment", ".index"] ].
+
+
+%% Returns the records for the intact chunks, and the offset that follows them.
+index_records(Device, Position, Records, NextOffset) ->
     case file:pread(Device, Position, 48) of
-        {ok, <<16#50, Type, _Counts:48, Time:64, Epoch:64, Offset:64, Checksum:32, DataBytes:32, TrailerBytes:32, FilterBytes, _:24>>} ->
+        {ok, <<16#50, Type, _:16, Messages:32, Time:64, Epoch:64, Offset:64, Checksum:32, DataBytes:32, TrailerBytes:32, FilterBytes, _:24>>} ->
             Data = Position + 48 + FilterBytes,
+            Record = <<Offset:64, Time:64, Epoch:64, Position:32, Type>>,
             case has_checksum(file:pread(Device, Data, DataBytes), Checksum) of
-                true -> index_records(Device, Data + DataBytes + TrailerBytes, [<<Offset:64, Time:64, Epoch:64, Position:32, Type>> | Records]);
-                false -> lists:reverse(Records)
+                true -> index_records(Device, Data + DataBytes + TrailerBytes, [Record | Records], Offset + Messages);
+                false -> {lists:reverse(Records), NextOffset}
             end;
         _ ->
-            lists:reverse(Records)
+            {lists:reverse(Records), NextOffset}
     end.
 
 

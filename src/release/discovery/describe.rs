@@ -67,6 +67,7 @@ pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release
         replicas,
         username: login::read(pod, &broker.name, &sources).username,
         pod_of_deployment: pod_of_deployment(workload, &objects)?,
+        is_scaled_to_zero: set.spec.replicas == Some(0),
         single_claim: claim.map(str::to_owned),
         pod: pod.clone(),
         names,

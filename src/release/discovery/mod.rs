@@ -141,19 +141,26 @@ fn not_found(
     Failure { hints: Vec::from_iter(hint), ..Failure::new(kind, message) }
 }
 
-/// Refuses a Deployment.
+/// Refuses a Deployment, and names the commands of kubectl that do the work there.
 pub(crate) fn require_stateful_set(release: &Release) -> Result<(), Failure> {
-    if !release.profile.is_deployment() {
+    let Release { profile, target, names } = release;
+    let Some(live) = profile.discovered.as_ref().filter(|_| profile.is_deployment()) else {
         return Ok(());
-    }
+    };
 
     let message = format!(
         "`{}` is a Deployment, and mqctl stops and starts only the brokers of a StatefulSet",
         release.name()
     );
-    let restart = release.target.kubectl(&["delete", "pod", &release.names.pods[0]]);
-    Err(Failure::before_changes(ErrorKind::Mismatch, message)
-        .hint(restart.comment("restarts the broker; data that is on no volume is lost")))
+    let failure = Failure::before_changes(ErrorKind::Mismatch, message);
+    if live.is_scaled_to_zero {
+        return Err(failure.hint(live.scale(target, 1).comment("starts the broker")));
+    }
+
+    let restart = target.kubectl(&["delete", "pod", &names.pods[0]]);
+    Err(failure
+        .hint(restart.comment("restarts the broker; data that is on no volume is lost"))
+        .hint(live.scale(target, 0).comment("stops it, with the same loss")))
 }
 
 /// For a release that is not installed: returns the correction of its profile, if a release with

@@ -1,5 +1,7 @@
 //! The problems of single brokers.
 
+use std::collections::BTreeSet;
+
 use super::{ExpectedHealth, Health};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -120,9 +122,7 @@ impl<'a> Health<'a> {
             !serving.amqp_ports.is_empty() && serving.amqp_ports.iter().all(is_loopback)
         });
         pods.retain(|pod| self.pod(pod).is_some_and(|pod| pod.object.spec.containers.len() <= 1));
-        if pods.is_empty() {
-            return None;
-        }
+        let restart = self.target.kubectl(&["delete", "pod", pods.first()?]);
 
         let title = format!("{} only on localhost", pods_do(&pods, "listens", "listen"));
         let finding = Finding::error(ErrorCode::Loopback, title)
@@ -130,8 +130,9 @@ impl<'a> Health<'a> {
             .evidence("each listener for AMQP has a loopback address, which no other pod reaches")
             .fix(text![
                 "remove the address from the listeners in the brokers' configuration, then: ",
-                mqctl!["upgrade", self.expected.profile]
-            ]);
+                restart
+            ])
+            .risk("the restart loses transient messages");
         Some(finding)
     }
 
@@ -153,12 +154,14 @@ impl<'a> Health<'a> {
             };
 
             let title = format!("{pod} cannot read messages of {}", first.owner());
-            let risk = damaged_files.iter().find_map(DamagedFile::loss);
+            let losses: BTreeSet<String> =
+                damaged_files.iter().filter_map(DamagedFile::loss).collect();
+            let risk = Vec::from_iter(losses).join("; ");
             let finding = Finding::error(ErrorCode::DamagedData, title)
                 .subjects([pod])
                 .evidence_lines(damaged_files.iter().map(describe))
                 .fix(with_remark(mqctl!["recover", self.expected.profile], "keeps a copy"))
-                .risk(risk.unwrap_or_else(|| "none".to_owned()));
+                .risk(if risk.is_empty() { "none" } else { &risk });
             findings.push(finding);
         }
         findings

@@ -19,9 +19,10 @@ use crate::ui::output;
 type Rule = fn(&Workload<'_>) -> Option<LintWarning>;
 
 /// All rules: first those about lost messages, then those about brokers that clients cannot reach.
-pub(super) const RULES: [Rule; 15] = [
+pub(super) const RULES: [Rule; 16] = [
     other_secret,
     ephemeral,
+    changing_node_name,
     deleted_with_the_set,
     deleted_on_scale_down,
     exposed_internal_ports,
@@ -96,6 +97,20 @@ fn ephemeral(workload: &Workload<'_>) -> Option<LintWarning> {
     );
     let fix = workload.fix(ChartSetting::Volume);
     Some(warning(ErrorCode::Ephemeral, workload.stateful_set(), message, fix))
+}
+
+/// Warns if each new pod gives its broker another node name, and so another data folder.
+/// Source: RabbitMQ documentation, Clustering Guide, "Node Names".
+fn changing_node_name(workload: &Workload<'_>) -> Option<LintWarning> {
+    if !workload.broker.has_pod_address_in("RABBITMQ_NODENAME") {
+        return None;
+    }
+
+    let message = "RABBITMQ_NODENAME contains the address of the pod: \
+                   in a new pod, the broker starts without its messages, queues and users";
+    let fix = "let consumers empty the queues and export the definitions, \
+               then name each broker after its pod";
+    Some(warning(ErrorCode::NodeName, workload.stateful_set(), message, fix))
 }
 
 /// Whether the broker's data survives a restart of its pod. The volume at the data folder,

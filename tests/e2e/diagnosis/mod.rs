@@ -7,6 +7,7 @@ mod evidence;
 mod full_volume;
 mod healthy;
 mod logs;
+mod long_stream;
 mod replaced_volume;
 pub(crate) mod status;
 
@@ -18,6 +19,7 @@ pub(crate) fn tests() -> Vec<Test> {
         evidence::tests(),
         full_volume::tests(),
         replaced_volume::tests(),
+        long_stream::tests(),
         deprecated::tests(),
         logs::tests(),
         bundle::tests(),

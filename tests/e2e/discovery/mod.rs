@@ -4,7 +4,7 @@ mod installations;
 
 use serde_json::{Value, json};
 
-use crate::drill::advice::Advised;
+use crate::drill::advice::{Advised, shell};
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::{Helm, KHEPRI, MNESIA};
 use crate::harness::family::Family;
@@ -160,13 +160,22 @@ fn diagnoses_a_deployment(world: &mut World) {
     follow_fix(world, "MAINTENANCE");
     world.namespace.shell("deployment/mq", "rabbitmqctl set_disk_free_limit 900000GB");
     follow_fix(world, "DISK-ALARM");
+    world.namespace.kubectl(&["delete", "service", "bus"]);
+    follow_fix(world, "NO-ENDPOINTS");
     assert_served(world);
 
     assert!(mqctl(world, "logs").expect(0).stdout.contains("Server startup complete"));
     mqctl(world, "definitions export --file backup.json").expect(0);
     mqctl(world, "bundle --file bundle.tar.gz").expect(0);
     world.mqctl(&["doctor", "--from-bundle", "bundle.tar.gz"]).expect(0);
-    mqctl(world, "stop mq --yes").expect(78);
+
+    // The refusals name the commands of kubectl.
+    for command in ["stop mq --yes", "start mq --yes"] {
+        let refusal = mqctl(world, command).expect(78).stderr;
+        let hint = refusal.lines().rev().find_map(|line| line.strip_prefix("hint: "));
+        World::run(&mut shell(world, hint.expect("a hint"))).expect(0);
+    }
+    world.namespace.kubectl(&["rollout", "status", "deployment/mq"]);
 
     become_viewer(world);
     let page = world.mqctl(&["doctor"]).expect(69).stdout;

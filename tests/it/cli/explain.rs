@@ -86,6 +86,7 @@ fn lists_all_codes() {
     CLI-HUNG             commands hang in the container of a broker and use its memory
     DISK-ALARM           free disk space is low: publishers are blocked, or a broker cannot boot
     EPHEMERAL            the data is lost when a pod is deleted
+    NODE-NAME            a broker gets another node name in each new pod
     TWO-NODES            the number of brokers is even
     RETENTION            Kubernetes deletes the volumes automatically
     GRACE                a broker has too little time to stop
@@ -327,6 +328,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Maintenance
         | ErrorCode::Listener
         | ErrorCode::Loopback
+        | ErrorCode::NodeName
         | ErrorCode::VhostClosed
         | ErrorCode::NoEndpoints
         | ErrorCode::MetadataStore

@@ -159,3 +159,22 @@ fn a_volume_that_a_scale_down_has_left_is_no_broker() {
     let report = world.run(&["doctor", "-o", "json"]).assert_exit(4).json();
     assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report:#}");
 }
+
+#[test]
+fn does_not_delete_pods_whose_address_is_the_node_name() {
+    let world = running();
+    change(&world, "statefulset.prodmq", |set| {
+        set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+        set["spec"]["template"]["spec"]["containers"][1]["env"] = json!([
+            {"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
+            {"name": "RABBITMQ_NODENAME", "value": "rabbit@$(IP)"},
+        ]);
+    });
+
+    assert!(world.run(&["doctor"]).stdout.contains("NODE-NAME"));
+    for command in ["stop", "restart"] {
+        let run = world.run(&[command, "prodmq", "--yes"]).assert_exit(78);
+        run.assert_unchanged();
+        assert!(run.stderr.contains("mqctl explain NODE-NAME"), "{run}");
+    }
+}

@@ -14,7 +14,8 @@ const ANSWERS: &str = r#"printf 'mqctl "by erl_call"\n{ok, ok}'"#;
 /// the connection before it exits with the variable `CONNECTS`.
 fn call(erl_call: &str, variables: &[(&str, &str)]) -> (i32, String) {
     let container = tempfile::tempdir().unwrap();
-    let cli = r#"echo 'RABBITMQ_ERLANG_COOKIE env variable support is deprecated'; echo 'mqctl "by the CLI"'; echo ok"#;
+    let cli = r#"[ "$HOME" != /no-cookie ] || exit 1
+        echo 'RABBITMQ_ERLANG_COOKIE env variable support is deprecated'; echo 'mqctl "by the CLI"'; echo ok"#;
     for (name, script) in [("erl_call", erl_call), ("rabbitmqctl", cli)] {
         let file = container.path().join(name);
         std::fs::write(
@@ -40,9 +41,8 @@ fn call(erl_call: &str, variables: &[(&str, &str)]) -> (i32, String) {
         .arg(container.path().join("script"))
         .env_clear()
         .env("CONNECTS", "0")
-        .envs(variables.iter().copied());
-    shell
         .env("HOME", container.path())
+        .envs(variables.iter().copied())
         .env("PATH", format!("{}:/usr/bin:/bin", container.path().display()));
     let output = shell.output().unwrap();
     (
@@ -84,4 +84,11 @@ fn never_repeats_a_call_and_never_waits_twice() {
 #[test]
 fn decodes_the_reason_of_a_failure() {
     assert_eq!(call("echo mqctl-failure Y2Fmw6k=", &[]), (70, "Error: café\n".to_owned()));
+}
+
+/// The CLI would create the file, possibly as root, and the starting broker could not read it.
+#[test]
+fn keeps_the_cli_out_of_a_home_without_a_cookie() {
+    let (code, output) = call(ANSWERS, &[("HOME", "/no-cookie"), ("CONNECTS", "1")]);
+    assert!(code == 0 && output.contains("by the CLI"), "{output}");
 }

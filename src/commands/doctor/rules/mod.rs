@@ -113,7 +113,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Deletion, Broker(deletion::deleted_claim)),
     (Layer::Deletion, Release(operator::owned_claims)),
     (Layer::Deletion, Release(release::unfinished_wait)),
-    (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention])),
+    (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention, ErrorCode::NodeName])),
 ];
 
 /// Returns the findings of all rules, then those for brokers whose problem no rule explains.

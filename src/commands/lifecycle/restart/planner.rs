@@ -49,7 +49,9 @@ pub(crate) fn restart(input: &RestartInput<'_>) -> Result<Plan, Failure> {
             .retain(|pod| uids.contains(&pod.uid.as_str()) && pod.state != PodState::Terminating);
     }
 
-    require_volumes(input)?;
+    let forecast = lint::of_profile(release, slice::from_ref(&set.manifest));
+    lint::require_lasting_data(release, &forecast, "a restart")?;
+
     // After an interruption the last broker may still boot. Each step checks the queues again.
     if !resumes || (!pending.is_empty() && is_ready(input)) {
         require_majorities(input, &pending)?;
@@ -99,16 +101,6 @@ fn recorded_uids(set: &BrokerSet) -> Option<Vec<&str>> {
 fn is_ready(input: &RestartInput<'_>) -> bool {
     input.set.all_ready()
         && input.release.names.pods.iter().all(|pod| input.state.ready().any(|ready| ready == pod))
-}
-
-fn require_volumes(input: &RestartInput<'_>) -> Result<(), Failure> {
-    let forecast = lint::of_profile(input.release, slice::from_ref(&input.set.manifest));
-    let ephemeral = forecast.iter().find(|warning| warning.code == ErrorCode::Ephemeral);
-    let Some(ephemeral) = ephemeral else { return Ok(()) };
-
-    let name = input.release.name();
-    let message = format!("`{name}` keeps its data in its pods, and a restart deletes them");
-    Err(refusal(ErrorCode::Ephemeral, &message).hint(&ephemeral.fix))
 }
 
 fn require_majorities(input: &RestartInput<'_>, pending: &[&BrokerPod]) -> Result<(), Failure> {

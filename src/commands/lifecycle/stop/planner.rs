@@ -161,12 +161,7 @@ fn require_data_survives(
         return Err(failure);
     }
 
-    if let Some(ephemeral) = forecast.iter().find(|warning| warning.code == ErrorCode::Ephemeral) {
-        let message =
-            format!("`{}` keeps its data in its pods, and a stop deletes them", release.name());
-        return Err(refusal(ErrorCode::Ephemeral, &message).hint(&ephemeral.fix));
-    }
-    Ok(())
+    lint::require_lasting_data(release, &forecast, "a stop")
 }
 
 /// Refuses to start brokers that would have lost all their data, or that could not start at all.

@@ -1,7 +1,7 @@
 //! Plans the repair of queues that do not run although all brokers do. A step loses messages only if
 //! a file is damaged and has no copy, or if the user asks to empty what does not start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -48,7 +48,7 @@ pub(super) struct Subjects {
     /// Their names for the broker.
     keys: Vec<Value>,
     /// What the repair of their damaged files loses.
-    pub(super) losses: Vec<String>,
+    pub(super) losses: BTreeSet<String>,
 }
 
 impl Subjects {
@@ -104,7 +104,7 @@ pub fn repair_queues(
             step = step.effects(vec![loss_of_emptying(repair, broker, &subjects, &faults)]);
         } else if !subjects.losses.is_empty() {
             step.impact = Impact::Destructive;
-            step = step.effects(subjects.losses);
+            step = step.effects(Vec::from_iter(subjects.losses));
         } else if !subjects.names.is_empty() {
             step = step.notes([named(&subjects.names)]);
         }
@@ -162,8 +162,8 @@ impl QueueCheck {
                 if !subjects.keys.contains(&key) {
                     subjects.names.push(file.owner());
                     subjects.keys.push(key);
-                    subjects.losses.extend(file.loss());
                 }
+                subjects.losses.extend(file.loss());
             }
         }
 

@@ -118,7 +118,7 @@ pub(super) fn rows() -> Vec<Fault> {
             "DAMAGED-DATA",
         ),
         Fault {
-            evidence: &["if the cause is in its data"],
+            says: &["if the cause is in its data"],
             lost_volumes: &[2],
             ..Fault::new(
                 "a damage that mqctl does not know",
@@ -233,7 +233,7 @@ fn administrator(release: &Release) -> Broker {
 }
 
 /// Only messages above 4 KiB are in these files. After a crash RabbitMQ would notice the damage, so
-/// the broker runs on.
+/// the broker stops in order.
 fn zero_large_messages(release: &mut Release) {
     let broker = administrator(release);
     broker.publish(Kind::Classic, 0);
@@ -251,6 +251,7 @@ fn zero_large_messages(release: &mut Release) {
          dd if=/dev/zero of=0.rdq bs=1000 count=10 conv=notrunc"
     );
     release.world.namespace.shell("mq-0", &script);
+    release.world.namespace.kubectl(&["delete", "pod", "mq-0"]);
 }
 
 /// The ledger does not know the queue of the large message, whose consumers were refused before.

@@ -5,9 +5,8 @@ use serde_json::json;
 use super::{BITNAMI, Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
 use crate::harness::outage::eval;
-use crate::harness::world::NAME;
 
-const ADVANCED: &str = "/values/advancedConfiguration";
+const LOOPBACK: &str = "\nlisteners.tcp.local = 127.0.0.1:5672\n";
 
 pub(super) fn rows() -> Vec<Fault> {
     vec![
@@ -29,7 +28,9 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("the Service has no selector", ONE_BROKER, no_selector, "NO-ENDPOINTS")
         },
         Fault {
-            repair: Some(|release| release.world.set_field(ADVANCED, json!(""))),
+            repair: Some(|release| {
+                edit_configuration(release, |lines| lines.replace(LOOPBACK, ""))
+            }),
             ..Fault::new("the broker listens on localhost", ONE_BROKER, loopback, "LOOPBACK")
         },
         Fault::new("a virtual host allows no connection", ONE_BROKER, close_vhost, "VHOST-CLOSED"),
@@ -106,11 +107,21 @@ fn no_selector(release: &mut Release) {
     release.world.namespace.patch("service/mq", &json!({"spec": {"selector": null}}));
 }
 
+/// mqctl refuses such a listener in a profile, so a person has edited the ConfigMap.
 fn loopback(release: &mut Release) {
-    let setting = json!(r#"[{rabbit, [{tcp_listeners, [{"127.0.0.1", 5672}]}]}]."#);
-    release.world.set_field(ADVANCED, setting);
-    let ran = release.world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "30s"]);
-    assert_ne!(ran.code, Some(0), "{}", ran.summary());
+    edit_configuration(release, |lines| format!("{lines}{LOOPBACK}"));
+    release.world.namespace.kubectl(&["delete", "pod", "mq-0"]);
+}
+
+/// Changes the field as Helm does, so that the next upgrade meets no conflict.
+fn edit_configuration(release: &Release, edit: fn(&str) -> String) {
+    const FILE: &str = "20-cluster.conf";
+    let namespace = &release.world.namespace;
+    let config_map = namespace.object("configmap", "mq-config");
+
+    let lines = edit(config_map["data"][FILE].as_str().expect("the configuration"));
+    let patch = json!({"data": {FILE: lines}}).to_string();
+    namespace.kubectl(&["patch", "configmap/mq-config", "--field-manager=helm", "--patch", &patch]);
 }
 
 fn close_vhost(release: &mut Release) {
