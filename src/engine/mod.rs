@@ -100,7 +100,7 @@ impl Plan {
         }
     }
 
-    /// Marks the plan as the way back from the unfinished operation, so that it does not warn of it.
+    /// Keeps the plan from warning of the unfinished operation that it abandons.
     pub(crate) fn abandoning(mut self) -> Self {
         if let Some(request) = &mut self.lease {
             request.unfinished = None;

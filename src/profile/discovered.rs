@@ -19,6 +19,7 @@ use crate::text::Command;
 /// What the live objects say about a release. A bundle contains it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct Discovered {
     /// The name of the Helm release, or else of the RabbitmqCluster or the workload.
     pub release: String,

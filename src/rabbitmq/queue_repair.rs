@@ -25,7 +25,7 @@ pub enum Repair {
     StartCoordinator,
     /// Lets the message stores of virtual hosts read their files again, without the damaged parts.
     RepairStores,
-    /// Replaces members of streams that have a damaged file. The only member loses that file.
+    /// Replaces members of streams that have a damaged file. The only member keeps what is intact.
     RepairStreams,
     StartVhosts,
     /// Sets the messages of virtual hosts aside that still do not run, and starts them without.

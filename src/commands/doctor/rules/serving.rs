@@ -37,7 +37,7 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     findings
 }
 
-/// The verdict has this finding only if it is an error.
+/// Also reports the virtual hosts that the verdict accepts, because others are open.
 pub(super) fn closed_vhosts(snapshot: &Snapshot) -> Option<Finding> {
     snapshot.running().find_map(|broker| {
         let serving = broker.probe.answer.as_ref()?.serving.as_ref()?;

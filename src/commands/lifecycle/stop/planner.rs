@@ -161,7 +161,7 @@ fn require_data_survives(
         return Err(failure);
     }
 
-    lint::require_lasting_data(release, &forecast, "a stop")
+    lint::require_lasting_data(release, forecast, "a stop")
 }
 
 /// Refuses to start brokers that would have lost all their data, or that could not start at all.

@@ -1,5 +1,5 @@
-//! Plans the repair of queues that do not run although all brokers do. A step loses messages only if
-//! a file is damaged and has no copy, or if the user asks to empty what does not start.
+//! Plans the repair of queues that do not run although all brokers do. A step loses messages only
+//! if a file is damaged and has no copy, or if the user asks to empty what does not start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -308,7 +308,7 @@ fn describe_repair(repair: Repair, pod: &str) -> Step {
             ("repair message stores on", "keeps a copy; disconnects the virtual host's clients")
         }
         Repair::RepairStreams => {
-            ("repair streams on", "keeps a copy; other members refill this one")
+            ("repair streams on", "keeps a copy; replaces a member that has peers")
         }
         Repair::StartVhosts => ("start virtual hosts on", "with their classic queues"),
         Repair::Start => ("start queues on", "from their data on its volume"),

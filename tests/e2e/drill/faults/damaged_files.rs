@@ -124,7 +124,7 @@ pub(super) fn rows() -> Vec<Fault> {
                 "a damage that mqctl does not know",
                 ON_MNESIA,
                 |release| {
-                    damage(release, "cd rabbit@*.local; rm rabbit_serial; mkdir rabbit_serial")
+                    damage(release, "cd rabbit@*.local; rm rabbit_serial; mkdir rabbit_serial");
                 },
                 "NOT-READY",
             )

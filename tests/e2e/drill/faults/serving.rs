@@ -29,7 +29,7 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             repair: Some(|release| {
-                edit_configuration(release, |lines| lines.replace(LOOPBACK, ""))
+                edit_configuration(release, |lines| lines.replace(LOOPBACK, ""));
             }),
             ..Fault::new("the broker listens on localhost", ONE_BROKER, loopback, "LOOPBACK")
         },
