@@ -166,7 +166,7 @@ fn names_missing_permissions_for_exec_and_pods() {
     let forbidden = "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: User \"ci\" cannot create resource \"pods/exec\"";
     world.respond("*exec*", 1, "", forbidden);
     world.respond(
-        "*create*",
+        "*create --*",
         1,
         "",
         "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot create resource \"pods\"",
@@ -258,7 +258,7 @@ fn treats_a_lost_volume_as_empty() {
 #[test]
 fn removes_old_helper_pods_first() {
     let world = waiting();
-    world.write("kill/after", "kubectl*create*\n");
+    world.write("kill/after", "kubectl*create --*\n");
     assert_eq!(world.run(&RECOVER).code, None);
     assert!(world.path("cluster/pod.prodmq-mqctl-reader-1").is_file());
     let run = world.run(&RECOVER).assert_exit(0);
