@@ -36,17 +36,24 @@ fn steps(run: &Transcript) -> String {
     flags_and_tags(run).replace("-management", "")
 }
 
-#[test]
-fn shows_all_steps_from_3_10_as_one_plan() {
-    let world = running("3.10.8");
-    let image = |version| {
+/// Like [`running`], with manifests that show the change of the image, so that brokers restart.
+fn with_next_image(version: &str, next_version: &str) -> World {
+    let manifest = |version| {
         DEPLOYED.replace(
             "resources: {limits",
-            &format!("image: 'rabbitmq:{version}', resources: {{limits"),
+            &format!("image: 'rabbitmq:{version}-management', resources: {{limits"),
         )
     };
-    world.write("cluster/manifest", &image("3.10.8-management"));
-    world.object("next", &json!({"manifest": image("3.11.28-management")}));
+
+    let world = running(version);
+    world.write("cluster/manifest", &manifest(version));
+    world.object("next", &json!({"manifest": manifest(next_version)}));
+    world
+}
+
+#[test]
+fn shows_all_steps_from_3_10_as_one_plan() {
+    let world = with_next_image("3.10.8", "3.11.28");
     let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
@@ -193,4 +200,19 @@ fn plan_shows_the_steps_of_enable_feature_flags() {
     let titles =
         |run: &Transcript| run.stdout.lines().filter(|line| line.contains("enable f")).count();
     assert_eq!([titles(&plan), titles(&dry_run)], [3, 3], "{plan}");
+}
+
+#[test]
+fn warns_that_rabbitmq_3_can_drop_messages_of_streams() {
+    let warns = |version: &str, has_streams: bool| {
+        let world = with_next_image(version, "4.2.5");
+        let mut answer: Value = serde_json::from_str(&RECORDED.replace("3.10.8", version)).unwrap();
+        answer["hasStreams"] = json!(has_streams);
+        brokers_say(&world, &answer);
+
+        let run = upgrade(&world, "4.2", &["--dry-run"]).assert_exit(0);
+        run.output().contains("can drop confirmed messages")
+    };
+    assert!(warns("3.13.7", true));
+    assert!(!warns("3.13.7", false) && !warns("4.0.5", true));
 }
