@@ -175,7 +175,10 @@ fn diagnoses_a_deployment(world: &mut World) {
         let hint = refusal.lines().rev().find_map(|line| line.strip_prefix("hint: "));
         World::run(&mut shell(world, hint.expect("a hint"))).expect(0);
     }
-    world.namespace.kubectl(&["rollout", "status", "deployment/mq"]);
+
+    // The new pod's `fsGroup` has changed the mode of the cookie file.
+    follow_fix(world, "COOKIE");
+    mqctl(world, "doctor --wait").expect(0);
 
     become_viewer(world);
     let page = world.mqctl(&["doctor"]).expect(69).stdout;

@@ -7,7 +7,7 @@ use super::{Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
 use crate::drill::release::Release;
 use crate::harness::amqp::{self, Broker, Kind};
 use crate::harness::environment::{Helm, MNESIA, OLD};
-use crate::harness::outage::{eval, halt};
+use crate::harness::outage::{BOOT, eval, halt};
 use crate::harness::setup::Setup;
 
 const DATA: &str = "/var/lib/rabbitmq/mnesia";
@@ -97,8 +97,8 @@ pub(super) fn rows() -> Vec<Fault> {
         Fault::new(
             "the only stream coordinator is damaged, Khepri",
             ONE_BROKER,
-            zero_coordinator,
-            "STREAM-COORDINATOR",
+            replace_coordinator,
+            "QQ-LEADERLESS",
         ),
         Fault {
             evidence: &[".segment may not be read"],
@@ -221,6 +221,20 @@ fn zero_running_member(release: &mut Release) {
 
 fn zero_coordinator(release: &mut Release) {
     zero(release, "$(grep -l stream_coordinator rabbit@*/coordination/*/*/config)");
+}
+
+/// At the first command for a damaged coordinator, which any client can cause, RabbitMQ 4.3 starts
+/// a new one that knows no stream.
+fn replace_coordinator(release: &mut Release) {
+    zero_coordinator(release);
+
+    let world = &release.world;
+    world.namespace.until("a stream without a leader", BOOT, |_| {
+        world.mqctl(&["doctor", "mq"]).stdout.contains("QQ-LEADERLESS")
+    });
+    let command =
+        "{register_listener, #{pid => self(), node => node(), stream_id => none, type => leader}}";
+    eval(world, "mq-0", &format!("rabbit_stream_coordinator:process_command({command})."));
 }
 
 /// The start then neither fails nor goes on.
