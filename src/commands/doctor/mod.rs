@@ -149,7 +149,15 @@ fn examine_cluster(
     let Release { profile, target, .. } = input.release;
 
     let examine_once = || {
-        let snapshot = examine(context, input)?;
+        // The pod of a Deployment gets a new name when it is replaced.
+        let snapshot = if args.wait && profile.is_deployment() {
+            let name = format!("{}/{}", target.namespace, target.release);
+            let release = &discovery::load(context, Some(&name))?;
+            examine(context, &DoctorInput { release, ..*input })?
+        } else {
+            examine(context, input)?
+        };
+
         // A broker that does not run yet may still fail.
         let is_done = snapshot.all_brokers_run()
             && Diagnosis::new(target, &snapshot, filter).verdict() == Verdict::Healthy;
