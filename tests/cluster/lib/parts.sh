@@ -15,7 +15,7 @@ else
 fi
 if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
-ON_DEMAND=(cargo-deny chart-images erlang rabbitmq-steps runners) # the tests that need them call `prepare` with their names
+ON_DEMAND=(cargo-deny chart-images client-image erlang rabbitmq-steps runners) # the tests that need them call `prepare` with their names
 declare -A KEYS=()
 
 part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
@@ -28,6 +28,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
     pause) echo image/pause.c image/docker-archive.py ;;
     rabbitmq-*) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/rootfs image/docker-archive.py ;;
     chart-images) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/bitnami-layout image/docker-archive.py ;;
+    client-image) echo lib/debian-packages.sh image/docker-archive.py ;;
     images) echo image/import-images ;;
   esac
 }

@@ -77,8 +77,8 @@ pub(crate) fn public_charts() -> Option<String> {
     Some(folder)
 }
 
-/// Imports these versions of RabbitMQ, or the part `chart-images`, into the nodes of the suite's
-/// cluster. Other clusters can pull them.
+/// Imports these versions of RabbitMQ, or the images of these parts, into the nodes of the suite's
+/// cluster. Other clusters must have them or pull them.
 pub(crate) fn add_images(versions: &[&str]) {
     if let (Some(_), Ok(name)) = (ip_family(), std::env::var("MQCTL_E2E_NAME")) {
         output(cluster_script("add-images").arg(name).args(versions));

@@ -3,6 +3,7 @@
 
 pub(crate) mod amqp;
 pub(crate) mod api_proxy;
+pub(crate) mod application;
 pub(crate) mod endpoints;
 pub(crate) mod environment;
 pub(crate) mod family;
