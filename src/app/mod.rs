@@ -163,7 +163,9 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
         Command::Recover(_) | Command::ForceBoot(_) => OperationKind::Recover,
         Command::Credentials(credentials::CredentialsArgs {
             command: CredentialsCommand::Rotate(args),
-        }) if !args.certificate && !args.abandon => OperationKind::rotation_of(args.secret()),
+        }) if !args.certificate && !args.abandon && args.user.is_none() => {
+            OperationKind::rotation_of(args.secret())
+        }
         _ => return None,
     })
 }

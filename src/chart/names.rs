@@ -21,6 +21,8 @@ pub struct ResourceNames {
     pub secret: String,
     /// mqctl's own Secret with the secret values that the profile refers to.
     pub secret_values: String,
+    /// mqctl's own Secret with the generated passwords of `users`.
+    pub user_passwords: String,
     /// The Secret with the fingerprints of passwords and cookies that a rotation has replaced.
     pub retired: String,
     /// mqctl's own ConfigMap with the saved evidence of an outage.

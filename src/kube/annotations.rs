@@ -18,6 +18,12 @@ pub const PROTECTED: &str = "mqctl/protected";
 /// removes the annotation.
 pub const DELETED_BROKERS: &str = "mqctl/deleted-brokers";
 
+/// The annotation of mqctl's Secret that lists the Secrets of applications, as `NAMESPACE/NAME`.
+pub const BINDINGS: &str = "mqctl/bindings";
+
+/// The annotation of an application's Secret that names its owner, as `NAMESPACE/RELEASE`.
+pub const BINDING_OF: &str = "mqctl/binding-of";
+
 /// The annotation of the StatefulSet that names the strategy of the recovery in progress.
 pub const RECOVERY_ANNOTATION: &str = "mqctl/recovery";
 

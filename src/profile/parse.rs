@@ -7,6 +7,7 @@ use super::validate::placeholders;
 use super::validate::raw::RawProfile;
 use super::{ChartLookupFn, InvalidProfile, LoadError, Profile, ProfileText, validate};
 use crate::chart::{ChartRequest, LookupError};
+use crate::rabbitmq::users::ApplicationUser;
 use crate::system::yaml;
 
 /// Parses and checks the text of a profile. `path` gives the profile its name, and relative paths
@@ -52,4 +53,11 @@ pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<P
             Err(InvalidProfile { warnings, ..InvalidProfile::new(path, errors.into_list()) }.into())
         }
     }
+}
+
+/// Reads only the `users` of a profile that mqctl has applied. It needs neither the chart nor the
+/// files that the profile names.
+pub(crate) fn read_users(text: &str) -> Vec<ApplicationUser> {
+    let Ok(document) = yaml::read(text) else { return Vec::new() };
+    validate::read_users(&document, &mut Diagnostics::new(&document, text, Vec::new()))
 }

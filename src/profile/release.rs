@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use super::Profile;
+use super::exposure::ExposedPort;
+use super::listeners::Listeners;
 use crate::chart::ResourceNames;
 use crate::kube::target::{Origin, Target};
 use crate::system::units::DnsLabel;
@@ -17,6 +19,16 @@ pub struct Release {
 }
 
 impl Release {
+    /// The protocol, host and port for AMQP clients inside the cluster.
+    pub(crate) fn client_address(&self) -> (ExposedPort, String, u16) {
+        let listeners = Listeners::from_profile(&self.profile);
+        let (protocol, port) = match listeners.amqps() {
+            Some(port) if self.profile.tls_secret().is_some() => (ExposedPort::AMQPS, port),
+            _ => listeners.amqp(),
+        };
+        (protocol, format!("{}.{}.svc", self.names.client_service(), self.target.namespace), port)
+    }
+
     pub fn new(profile: Profile, target: Target) -> Self {
         Self { names: profile.names(), profile, target }
     }

@@ -13,6 +13,7 @@ use crate::chart::{self, CUSTOM, ChartFamily, ChartRef};
 // Patterns that several fields use.
 pub(super) const DNS_NAME: &str =
     r"^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$";
+pub(super) const DNS_LABEL: &str = "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$";
 pub(super) const FILE_PATH: &str = "^[^~]";
 pub(super) const NOT_BLANK: &str = r"\S";
 pub(super) const USERNAME: &str = "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$";

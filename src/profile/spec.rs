@@ -168,3 +168,14 @@ impl Warning {
         Self { path: path.into(), text: text.into() }
     }
 }
+
+impl Profile {
+    /// Whether the profile leaves a secret to the secrets file. If not, mqctl writes none to a file.
+    pub(crate) fn has_secrets_file(&self) -> bool {
+        self.credentials.password.is_none() || self.credentials.erlang_cookie.is_none()
+    }
+
+    pub(crate) fn generates_passwords(&self) -> bool {
+        self.users.iter().any(ApplicationUser::is_generated)
+    }
+}

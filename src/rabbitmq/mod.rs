@@ -33,6 +33,7 @@ pub mod settings;
 pub mod shovels;
 pub(crate) mod streams;
 pub(crate) mod tls_login;
+pub(crate) mod uri;
 pub mod users;
 pub mod versions;
 pub(crate) mod well_known_passwords;

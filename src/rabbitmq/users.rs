@@ -20,6 +20,7 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart, StdinSource};
 use crate::system::secret::Secret;
+use crate::system::units::{is_dns_label, is_dns_name};
 use crate::text::{Text, printable, text};
 
 /// Each new virtual host starts its message stores on every broker.
@@ -35,12 +36,76 @@ pub(crate) fn owner_tag(target: &Target) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ApplicationUser {
     pub name: String,
-    /// The Secret with the password.
-    pub secret: String,
-    /// The key of the password in that Secret.
-    pub key: String,
+    #[serde(skip)]
+    pub password: PasswordSource,
+    #[serde(skip)]
+    pub binding: Option<Binding>,
     pub tags: Vec<String>,
     pub permissions: Vec<VhostPermission>,
+}
+
+impl ApplicationUser {
+    pub(crate) fn is_generated(&self) -> bool {
+        self.password == PasswordSource::Generated
+    }
+
+    /// The name of the Secret from which the profile takes the password.
+    pub(crate) fn secret(&self) -> Option<&str> {
+        match &self.password {
+            PasswordSource::Secret { name, .. } => Some(name),
+            PasswordSource::Generated => None,
+        }
+    }
+
+    /// The virtual host in the URLs of this user.
+    pub(crate) fn vhost(&self) -> &str {
+        self.permissions.first().map_or("/", |permission| &permission.vhost)
+    }
+}
+
+/// Finds the user that a command line names.
+pub(crate) fn find<'a>(
+    users: &'a [ApplicationUser],
+    name: &str,
+) -> Result<&'a ApplicationUser, Failure> {
+    users.iter().find(|user| user.name == name).ok_or_else(|| {
+        let names: Vec<&str> = users.iter().map(|user| user.name.as_str()).collect();
+        let listed = if names.is_empty() { "no user".to_owned() } else { names.join(", ") };
+        let name = printable::one_line(name);
+        let message = format!("`{name}` is not in `users` of the profile, which lists {listed}");
+        Failure::new(ErrorKind::Usage, message)
+    })
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, strum::Display)]
+pub enum PasswordSource {
+    #[strum(to_string = "generated password")]
+    Generated,
+    /// A key of a Secret in the namespace of the release.
+    #[strum(to_string = "password from Secret {name}")]
+    Secret { name: String, key: String },
+}
+
+/// The Secret from which an application reads its connection.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Binding {
+    pub namespace: String,
+    pub name: String,
+}
+
+impl Binding {
+    /// Reads `NAMESPACE/NAME`.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (namespace, name) = text.split_once('/')?;
+        (is_dns_label(namespace) && is_dns_name(name))
+            .then(|| Self { namespace: namespace.to_owned(), name: name.to_owned() })
+    }
+}
+
+impl fmt::Display for Binding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
 }
 
 /// The regular expressions for the queues and exchanges that a user may use. An empty one matches

@@ -9,6 +9,7 @@ pub mod drift;
 pub(crate) mod events;
 pub mod external_service;
 pub mod finding;
+pub(crate) mod generated_passwords;
 pub mod health;
 pub(crate) mod helm_records;
 pub mod lint;

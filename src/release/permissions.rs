@@ -78,8 +78,8 @@ pub(crate) const RESTART_PERMISSIONS: [Permission; 4] = [
     ("patch", "apps", "statefulsets/scale"),
 ];
 
-/// The permissions to renew a generated certificate.
-pub(crate) const CERTIFICATE_PERMISSIONS: [Permission; 3] =
+/// The permissions to renew a generated certificate, or the generated password of a user.
+pub(crate) const RENEWAL_PERMISSIONS: [Permission; 3] =
     [("create", "", "secrets"), ("patch", "", "secrets"), ("create", "", "pods/exec")];
 
 /// The permissions that `stop`, `start` and `restart` may need. `scale` needs them besides those of

@@ -14,6 +14,8 @@ pub struct TlsSecret {
     pub(crate) chain: Vec<Certificate>,
     /// The certificates in `ca.crt`.
     pub(crate) authorities: Vec<Certificate>,
+    /// The text of `ca.crt`, for clients. It is `None` if it contains a private key too.
+    pub(crate) authorities_pem: Option<String>,
     has_key: bool,
 }
 
@@ -41,6 +43,10 @@ impl TlsSecret {
             name: secret.metadata.name.clone(),
             chain: certificates_in("tls.crt").unwrap_or_default(),
             authorities: certificates_in("ca.crt").unwrap_or_default(),
+            authorities_pem: secret
+                .decode("ca.crt")
+                .filter(|pem| !pem.reveal().contains("PRIVATE KEY"))
+                .map(|pem| format!("{}\n", pem.reveal())),
             has_key: secret.data.get("tls.key").is_some_and(|key| !key.is_empty()),
         }
     }

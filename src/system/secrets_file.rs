@@ -22,6 +22,9 @@ use crate::ui::output;
 /// The key under which the file has the secret values that the profile refers to.
 const VALUES: &str = "values";
 
+/// The key under which the file has the generated passwords of the profile's `users`.
+const USERS: &str = "users";
+
 /// The first line of a new file.
 const HEAD: &str = "# Erlang cookie and password: keep this file, keep it secret, \
                     keep it out of version control.\n";
@@ -133,10 +136,16 @@ fn parse_file(text: &str) -> Result<SecretStore, String> {
                 parse_values(value).ok_or_else(|| format!("{place}`{VALUES}`: {expected}"))?;
             continue;
         }
+        if key == USERS {
+            let expected = "expected user names, each with a string in quotes";
+            secrets.users =
+                parse_users(value).ok_or_else(|| format!("{place}`{USERS}`: {expected}"))?;
+            continue;
+        }
 
         let Some(kind) = credential_named(key) else {
             return Err(format!(
-                "{place}unknown key; one of `erlangCookie`, `password`, `{VALUES}`"
+                "{place}unknown key; one of `erlangCookie`, `password`, `{VALUES}`, `{USERS}`"
             ));
         };
         let Some(secret) = value.as_str().and_then(Secret::new) else {
@@ -159,6 +168,14 @@ fn parse_values(entries: &Value) -> Option<SecretValues> {
         values.insert(name, text.as_str()?);
     }
     Some(values)
+}
+
+fn parse_users(entries: &Value) -> Option<SecretValues> {
+    let mut passwords = SecretValues::default();
+    for (name, password) in entries.as_object()? {
+        passwords.insert(name, password.as_str()?);
+    }
+    Some(passwords)
 }
 
 /// Rejects references that another program should have replaced: the brokers would use the
@@ -270,12 +287,29 @@ pub fn write_secrets(path: &Path, secrets: &SecretStore, kinds: &[SecretKind]) -
 
 /// Adds these secret values to the file, and keeps its other values and lines.
 pub fn write_values(path: &Path, values: &SecretValues) -> Result<()> {
+    write_block(path, VALUES, values, |file| file.values)
+}
+
+/// Writes the passwords of these users to the file, and keeps its other passwords and lines.
+pub(crate) fn write_users(path: &Path, passwords: &SecretValues) -> Result<()> {
+    write_block(path, USERS, passwords, |file| file.users)
+}
+
+/// `select` returns what the parsed file has under `key`.
+fn write_block(
+    path: &Path,
+    key: &str,
+    values: &SecretValues,
+    select: fn(SecretStore) -> SecretValues,
+) -> Result<()> {
+    let parse =
+        |text: &str| parse_file(text).map(select).map_err(|reason| cannot_change(path, &reason));
     ignore_in_git(&real_path(path)?)?;
     let old = read_private(path)?.unwrap_or_else(|| Zeroizing::new(HEAD.to_owned()));
 
     let mut all = values.clone();
     if *old != HEAD {
-        all.add_missing(&parse_file(&old).map_err(|reason| cannot_change(path, &reason))?.values);
+        all.add_missing(&parse(&old)?);
     }
 
     // Keep all lines but the block of the values, which is written again at the end.
@@ -283,7 +317,7 @@ pub fn write_values(path: &Path, values: &SecretValues) -> Result<()> {
     let mut is_in_values = false;
     for line in old.lines() {
         let continues = is_in_values && (line.is_empty() || line.starts_with([' ', '#']));
-        is_in_values = continues || line.starts_with(&format!("{VALUES}:"));
+        is_in_values = continues || line.starts_with(&format!("{key}:"));
         if !is_in_values {
             new.extend([line, "\n"]);
         }
@@ -291,9 +325,9 @@ pub fn write_values(path: &Path, values: &SecretValues) -> Result<()> {
 
     let entries =
         all.reveal_all().map(|(name, text)| (name.to_owned(), Value::from(text))).collect();
-    new.extend([VALUES, ":\n", &Zeroizing::new(yaml::block(&entries, 2))]);
+    new.extend([key, ":\n", &Zeroizing::new(yaml::block(&entries, 2))]);
 
-    if parse_file(&new).map_err(|reason| cannot_change(path, &reason))?.values != all {
+    if parse(&new)? != all {
         return Err(cannot_change(path, "a value would not read back unchanged"));
     }
     atomic_file::write(path, &new, Readers::OwnerOnly)

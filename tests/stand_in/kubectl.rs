@@ -185,8 +185,13 @@ fn expose(cluster: &Cluster, mut service: Object) {
 
 /// What `kubectl annotate` has written belongs to another field manager, and stays.
 fn apply_secret(cluster: &Cluster, mut secret: Object) {
-    const ANNOTATED: [&str; 4] =
-        ["mqctl/booted-tag", "mqctl/protected", "mqctl/deleted-brokers", "mqctl/password-copies"];
+    const ANNOTATED: [&str; 5] = [
+        "mqctl/booted-tag",
+        "mqctl/protected",
+        "mqctl/deleted-brokers",
+        "mqctl/password-copies",
+        "mqctl/bindings",
+    ];
 
     let existing = cluster.object(&secret.file()).unwrap_or_default().metadata.annotations;
     for (key, value) in existing.into_iter().filter(|(key, _)| ANNOTATED.contains(&key.as_str())) {
@@ -255,6 +260,14 @@ fn patch(cluster: &Cluster, call: &Call, kind: &str, names: &[&str]) -> Reply {
         if let Some(record) = input["metadata"]["annotations"]["mqctl/profile"].as_str() {
             cluster.change(&format!("{kind}.{name}"), |object| {
                 object.metadata.annotations.insert("mqctl/profile".to_owned(), record.to_owned());
+            });
+        }
+        for (key, value) in input["data"].as_object().into_iter().flatten() {
+            cluster.change(&format!("{kind}.{name}"), |object| {
+                match value.as_str() {
+                    Some(value) => object.data.insert(key.clone(), value.to_owned()),
+                    None => object.data.remove(key),
+                };
             });
         }
         for field in ["publishNotReadyAddresses", "resources"] {

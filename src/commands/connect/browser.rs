@@ -48,7 +48,11 @@ pub(super) fn open(context: &Context, profile: &Profile, management: &Endpoint, 
     if is_copied {
         output::print_status("the password is in the clipboard");
     } else {
-        let show = mqctl!["credentials", "show", profile.name, "--reveal"];
+        let show = if login.username == profile.credentials.username {
+            mqctl!["credentials", "show", profile.name, "--reveal"]
+        } else {
+            mqctl!["connect", profile.name, "--user", login.username, "--reveal"]
+        };
         output::print_hint(show.comment("prints the password"));
     }
 }

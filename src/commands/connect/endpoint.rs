@@ -7,6 +7,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::ServicePort;
 use crate::profile::Release;
 use crate::profile::exposure::ExposedPort;
+use crate::rabbitmq::uri::percent_encode;
 use crate::release::state::BrokerPod;
 use crate::system::network::LocalPort;
 use crate::system::secret::Secret;
@@ -22,6 +23,8 @@ pub(super) struct Endpoint {
 pub(super) struct Login<'a> {
     pub(super) username: &'a str,
     pub(super) password: Option<&'a Secret>,
+    /// The virtual host of an entry of `users`. `None` for the administrator.
+    pub(super) vhost: Option<&'a str>,
 }
 
 impl Login<'_> {
@@ -91,7 +94,13 @@ impl Endpoint {
         let scheme = self.protocol.scheme();
         let is_metrics = self.protocol.name().starts_with("prometheus");
 
-        let username = percent_encode(login.username);
+        // MQTT has no virtual hosts, so RabbitMQ reads it from the user name.
+        let username = match login.vhost {
+            Some(vhost) if vhost != "/" && self.protocol.name().contains("mqtt") => {
+                percent_encode(&format!("{vhost}:{}", login.username))
+            }
+            _ => percent_encode(login.username),
+        };
         let user_info = Zeroizing::new(match login.password {
             Some(password) if !is_metrics => {
                 format!("{}:{}@", *username, *percent_encode(password.reveal()))
@@ -102,24 +111,15 @@ impl Endpoint {
 
         // Certificates contain host names more often than addresses.
         let host = if self.protocol.is_encrypted() { "localhost" } else { "127.0.0.1" };
+        let vhost = login.vhost.map(|vhost| format!("/{}", *percent_encode(vhost)));
         let path = match scheme {
+            "amqp" | "amqps" | "rabbitmq-stream" | "rabbitmq-stream+tls" => {
+                vhost.as_deref().unwrap_or_default()
+            }
             "ws" | "wss" => "/ws",
             _ if is_metrics => "/metrics",
             _ => "",
         };
         Zeroizing::new(format!("{scheme}://{}{host}:{}{path}", *user_info, self.local.number))
     }
-}
-
-/// Encodes everything except the unreserved characters of RFC 3986.
-fn percent_encode(text: &str) -> Zeroizing<String> {
-    let mut encoded = Zeroizing::new(String::with_capacity(3 * text.len()));
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
 }

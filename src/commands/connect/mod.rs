@@ -1,5 +1,6 @@
 //! `mqctl connect NAME`
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::exposure::ExposedPort;
 use crate::profile::{Profile, Release};
+use crate::rabbitmq::users::ApplicationUser;
 use crate::release::observe::{StateQuery, fetch_state, require_permissions_in};
 use crate::release::permissions::CONNECT_PERMISSIONS;
 use crate::release::state::ClusterState;
@@ -26,9 +28,11 @@ use crate::ui::{output, spinner};
 use endpoint::{Endpoint, Login, url_variable};
 use forward::Forwarder;
 
+mod authority;
 mod browser;
 mod endpoint;
 mod forward;
+mod user;
 
 /// Connect clients on this computer to the brokers
 ///
@@ -37,7 +41,8 @@ mod forward;
 /// mqctl chooses another one.
 ///
 /// With --exec, the command gets the URLs with the password as `AMQP_URL`, `MQTT_URL`,
-/// `MANAGEMENT_URL` and so on, and mqctl exits with the exit code of the command.
+/// `MANAGEMENT_URL` and so on, and mqctl exits with the exit code of the command. With TLS,
+/// `RABBITMQ_CA_FILE` names a file with the certificate of the authority.
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -49,6 +54,9 @@ pub struct ConnectArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
+    /// Log in as this entry of `users` instead of the administrator
+    #[arg(long, value_name = "USER")]
+    pub user: Option<String>,
     /// Include the password in the URLs, if stdout is a terminal
     #[arg(long)]
     pub reveal: bool,
@@ -83,19 +91,34 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     let pod = require_ready_pod(&release.profile, &state)?;
     let endpoints = endpoint::open_all(&release, state.client_ports(), pod)?;
 
+    let administrator = &release.profile.credentials.username;
+    let user = match &args.user {
+        Some(name) if name != administrator => Some(user::find(&release, &state, name)?),
+        _ => None,
+    };
+    let has_tls = endpoints.iter().any(|endpoint| endpoint.protocol.is_encrypted());
+    let ca_file = if has_tls { authority::save(context, &release, pod)? } else { None };
+    let ca_file = ca_file.as_deref();
+
     let needs_password = args.reveal || args.ui || args.exec;
-    let password =
-        if needs_password { Some(find_password(context, &release.profile, state)?) } else { None };
-    let login =
-        Login { username: &release.profile.credentials.username, password: password.as_ref() };
+    let password = match &user {
+        _ if !needs_password => None,
+        Some(user) => Some(user::fetch_password(context, &release, user)?),
+        None => Some(find_password(context, &release.profile, state)?),
+    };
+    let login = Login {
+        username: args.user.as_ref().unwrap_or(administrator),
+        password: password.as_ref(),
+        vhost: user.as_ref().map(ApplicationUser::vhost),
+    };
     let management = if args.ui { Some(browser::management_endpoint(&endpoints)?) } else { None };
 
     if !args.exec || context.globals.dry_run {
         let shown = if args.reveal { login } else { login.without_password() };
         if context.json() {
-            output::print_json(&to_json(&release, &endpoints, shown));
+            output::print_json(&to_json(&release, &endpoints, shown, ca_file));
         } else {
-            output::print_verbatim(&list_urls(&release, &endpoints, shown));
+            output::print_verbatim(&list_urls(&release, &endpoints, shown, ca_file));
         }
     }
     if context.globals.dry_run {
@@ -106,7 +129,11 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
         if let Some((program, arguments)) = args.command.split_first() {
             // An inherited URL would lead the client to another cluster.
             context.tools.remove_from_env(ExposedPort::ALL.map(url_variable).to_vec());
-            return context.tools.run_attached(program, arguments, &variables(&endpoints, login));
+            return context.tools.run_attached(
+                program,
+                arguments,
+                &variables(&endpoints, login, ca_file),
+            );
         }
 
         if let Some(management) = management {
@@ -169,7 +196,11 @@ fn find_password(context: &Context, profile: &Profile, state: ClusterState) -> R
 }
 
 /// Returns the environment variables for `--exec`.
-fn variables(endpoints: &[Endpoint], login: Login<'_>) -> Vec<(String, Zeroizing<String>)> {
+fn variables(
+    endpoints: &[Endpoint],
+    login: Login<'_>,
+    ca_file: Option<&Path>,
+) -> Vec<(String, Zeroizing<String>)> {
     let mut variables: Vec<_> = endpoints
         .iter()
         .map(|endpoint| (url_variable(endpoint.protocol), endpoint.url(login)))
@@ -185,20 +216,39 @@ fn variables(endpoints: &[Endpoint], login: Login<'_>) -> Vec<(String, Zeroizing
     for (name, value) in [("RABBITMQ_USERNAME", login.username), ("RABBITMQ_PASSWORD", password)] {
         variables.push((name.to_owned(), Zeroizing::new(value.to_owned())));
     }
+    if let Some(vhost) = login.vhost {
+        variables.push(("RABBITMQ_VHOST".to_owned(), vhost.to_owned().into()));
+    }
+    if let Some(file) = ca_file {
+        variables.push(("RABBITMQ_CA_FILE".to_owned(), file.display().to_string().into()));
+    }
     variables
 }
 
 /// This is not a `Page`: a URL with a password must be printed exactly as it is.
-fn list_urls(release: &Release, endpoints: &[Endpoint], login: Login<'_>) -> String {
+fn list_urls(
+    release: &Release,
+    endpoints: &[Endpoint],
+    login: Login<'_>,
+    ca_file: Option<&Path>,
+) -> String {
     let mut lines = vec![release.target.headline(), String::new()];
     for endpoint in endpoints {
         lines.push(format!("{:<14} {}", endpoint.protocol.name(), *endpoint.url(login)));
+    }
+    if let Some(file) = ca_file {
+        lines.push(format!("{:<14} {}", "ca.crt", file.display()));
     }
     lines.push(String::new());
     lines.join("\n")
 }
 
-fn to_json(release: &Release, endpoints: &[Endpoint], login: Login<'_>) -> Value {
+fn to_json(
+    release: &Release,
+    endpoints: &[Endpoint],
+    login: Login<'_>,
+    ca_file: Option<&Path>,
+) -> Value {
     let mut connection = json!({
         "apiVersion": "mqctl/v1",
         "kind": "Connection",
@@ -214,6 +264,12 @@ fn to_json(release: &Release, endpoints: &[Endpoint], login: Login<'_>) -> Value
     }
     if let Some(password) = login.password {
         connection["password"] = password.reveal().into();
+    }
+    if let Some(vhost) = login.vhost {
+        connection["vhost"] = vhost.into();
+    }
+    if let Some(file) = ca_file {
+        connection["caFile"] = file.display().to_string().into();
     }
     connection
 }

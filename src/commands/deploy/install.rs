@@ -10,9 +10,10 @@ use serde_json::Value;
 use super::change_preview::ChangePreview;
 use super::prerequisites::{self, OperatorArgs};
 use super::release_change::{Operation, OptIns, ReleaseChange};
-use super::steps::{pending_release, read_back, scale, secret_values};
+use super::steps::{pending_release, read_back, record_profile, scale, secret_values};
 use super::{network_policies, planner, preconditions, scaling, upgrade_path};
 use crate::chart::lookup::LookupPolicy;
+use crate::commands::bindings::Bindings;
 use crate::commands::credentials::certificate;
 use crate::commands::definitions::export_first;
 use crate::commands::definitions::pending::PendingDefinitions;
@@ -248,6 +249,10 @@ pub(crate) fn plan_change(
     let mut plan = planner::install(&change)?;
     pending_definitions.add_to(&mut plan);
     add_tls_steps(context, &mut plan, &change)?;
+    if !change.awaits_chart() {
+        Bindings { tools: &context.tools, release, state }.add_to(&mut plan)?;
+        record_profile::add_to(&mut plan, release, state);
+    }
     add_network_warnings(context, &mut plan, &change, &preview.objects)?;
     scale::add_to(&mut plan, &change, scaling.as_ref());
     read_back::add_to(&mut plan, &change);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::release_change::ReleaseChange;
 use super::steps::{
-    default_queue_type, distribution, pending_release, protection, reconfigure, record_profile,
+    default_queue_type, distribution, pending_release, protection, reconfigure,
     recreate_statefulset, replaced_secrets, secret_values, store_credentials, upgrade, users,
 };
 use super::{notes, object_changes, preconditions, rollout, upgrade_path};
@@ -20,9 +20,7 @@ use crate::helm::HelmRelease;
 use crate::kube::annotations::DELETED_BROKERS;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
-use crate::profile::exposure::ExposedPort;
 use crate::profile::helm::{expected_digest, overrides};
-use crate::profile::listeners::Listeners;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::release::drift;
@@ -86,13 +84,6 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
     steps.extend(recreate_statefulset::enlarge_older_claims(change));
     steps.extend(expose_input.as_ref().and_then(expose::planner::reach));
-
-    // The record comes first: after an interruption, the next run may have nothing left to change.
-    if steps.iter().any(|step| step.impact != Impact::ReadOnly)
-        && let Some(record) = record_profile::update(release, state)
-    {
-        steps.insert(0, record);
-    }
 
     Ok(Plan { notes: notes::notes(change, runs_helm), ..plan(change, steps) })
 }
@@ -172,15 +163,10 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
 }
 
 fn how_to_connect(release: &Release) -> Vec<Text> {
-    let Release { profile, target, names } = release;
+    let profile = &release.profile;
     let name = &profile.name;
 
-    let listeners = Listeners::from_profile(profile);
-    let (protocol, port) = match listeners.amqps() {
-        Some(port) if profile.tls_secret().is_some() => (ExposedPort::AMQPS, port),
-        _ => listeners.amqp(),
-    };
-    let host = format!("{}.{}.svc", names.client_service(), target.namespace);
+    let (protocol, host, port) = release.client_address();
     let inside = protocol.url(&profile.credentials.username, &host, port);
     let outside: Text = if profile.expose.is_some() {
         "the address above".into()
@@ -188,13 +174,19 @@ fn how_to_connect(release: &Release) -> Vec<Text> {
         mqctl!["expose", name].into()
     };
 
-    vec![
+    let mut lines = vec![
         ready_line(release),
         text!["  inside the cluster   ", inside],
         text!["  from this computer   ", mqctl!["connect", name]],
         text!["  from outside         ", outside],
         text!["  password             ", mqctl!["credentials", "show", name, "--reveal"]],
-    ]
+    ];
+    for user in &profile.users {
+        if let Some(binding) = &user.binding {
+            lines.push(format!("  user {:<15} Secret {binding}", user.name).into());
+        }
+    }
+    lines
 }
 
 /// The first line after a plan that leaves all brokers running.

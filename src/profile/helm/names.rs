@@ -27,6 +27,7 @@ impl Profile {
             lease: format!("{release}-mqctl"),
             secret: format!("{release}-mqctl-credentials"),
             secret_values: format!("{release}-mqctl-values"),
+            user_passwords: format!("{release}-mqctl-users"),
             retired: format!("{release}-mqctl-retired"),
             evidence: format!("{release}-mqctl-evidence"),
             start_gate: format!("{release}-hold"),

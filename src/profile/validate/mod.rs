@@ -16,6 +16,8 @@ use chart::{ChartLookupFn, ResolvedChart};
 use raw::{RawProfile, RawStorage};
 use settings::ProfileSettings;
 
+pub(super) use users::read_users;
+
 pub(crate) mod chart;
 pub(crate) mod credentials;
 mod custom_chart;

@@ -20,7 +20,7 @@ use super::{DEFAULT_REPLICAS, MAX_REPLICAS, expose, shortcuts, users};
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
 use crate::profile::exposure::Exposure;
-use crate::profile::schema::{DNS_NAME, EMBEDDED_CHART, FILE_PATH, NOT_BLANK};
+use crate::profile::schema::{DNS_LABEL, DNS_NAME, EMBEDDED_CHART, FILE_PATH, NOT_BLANK};
 use crate::profile::{FORMAT, Storage, Timeouts};
 use crate::rabbitmq::users::ApplicationUser;
 use crate::system::units::{self, DnsLabel, ParseError, ReleaseName};
@@ -41,7 +41,7 @@ pub(crate) struct RawProfile<'a> {
     pub(super) release: Option<ReleaseName>,
 
     /// Namespace of the release. mqctl creates it if it does not exist.
-    #[schemars(with = "String", pattern("^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$"))]
+    #[schemars(with = "String", pattern(DNS_LABEL))]
     #[schemars(extend("examples" = ["rabbitmq"]))]
     pub(super) namespace: Option<DnsLabel>,
 

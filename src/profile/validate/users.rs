@@ -2,14 +2,15 @@
 
 use schemars::JsonSchema;
 
-use super::credentials::{RawSource, SecretKey, check_username};
+use super::credentials::{SecretKey, check_username};
 use super::section::{Expected, Section};
 use crate::profile::Credentials;
 use crate::profile::errors::{Diagnostics, nearest};
-use crate::profile::schema::USERNAME;
+use crate::profile::schema::{DNS_LABEL, DNS_NAME, USERNAME};
 use crate::rabbitmq::shovels;
-use crate::rabbitmq::users::{ApplicationUser, VhostPermission};
-use crate::system::units::is_name_char;
+use crate::rabbitmq::users::{ApplicationUser, Binding, PasswordSource, VhostPermission};
+use crate::system::units::{is_dns_label, is_dns_name, is_name_char};
+use crate::system::yaml::Document;
 
 /// The tags that have a meaning for RabbitMQ. It accepts any other tag, so a typing error would go
 /// unnoticed.
@@ -29,10 +30,14 @@ pub(super) struct RawUser {
     #[schemars(extend("not" = {"const": "guest"}, "examples" = ["orders"]))]
     name: Option<String>,
 
-    /// Source of the password; only `secret` is allowed.
-    #[schemars(with = "RawSource", extend("required" = ["secret"]))]
-    #[schemars(extend("examples" = [{"secret": {"key": "password", "name": "orders-mq"}}]))]
-    password: Option<SecretKey>,
+    /// Source of the password: `generate` or `secret`.
+    #[schemars(with = "RawPassword", extend("examples" = [{"generate": true}]))]
+    password: Option<PasswordSource>,
+
+    /// Secret that mqctl writes for the application, with the address, the login and the first
+    /// virtual host of `permissions`.
+    #[schemars(extend("examples" = [{"name": "orders-mq", "namespace": "shop"}]))]
+    binding: Option<RawBinding>,
 
     /// One entry for each virtual host that the user may connect to.
     #[schemars(extend("type" = ["array", "null"]))]
@@ -43,6 +48,32 @@ pub(super) struct RawUser {
     #[schemars(default, inner(pattern("^[A-Za-z0-9._-]{1,64}$")))]
     #[schemars(extend("examples" = [["monitoring"]]))]
     tags: Vec<String>,
+}
+
+#[derive(JsonSchema)]
+#[schemars(inline, deny_unknown_fields)]
+#[schemars(extend("minProperties" = 1, "maxProperties" = 1))]
+struct RawPassword {
+    /// Let mqctl generate the password, and keep it across installations.
+    #[schemars(extend("const" = true, "examples" = [true]))]
+    generate: Option<bool>,
+
+    /// Key of a Secret in the namespace of the release.
+    #[schemars(with = "SecretKey", default)]
+    #[schemars(extend("examples" = [{"key": "password", "name": "orders-password"}]))]
+    secret: Option<SecretKey>,
+}
+
+#[derive(JsonSchema)]
+#[schemars(inline, deny_unknown_fields)]
+struct RawBinding {
+    /// Namespace of the application. It must exist.
+    #[schemars(pattern(DNS_LABEL), extend("examples" = ["shop"]))]
+    namespace: String,
+
+    /// Name of the Secret.
+    #[schemars(pattern(DNS_NAME), length(max = 253), extend("examples" = ["orders-mq"]))]
+    name: String,
 }
 
 #[derive(JsonSchema)]
@@ -69,6 +100,13 @@ struct RawPermission {
     read: Option<String>,
 }
 
+pub(in crate::profile) fn read_users(
+    document: &Document,
+    errors: &mut Diagnostics,
+) -> Vec<ApplicationUser> {
+    read(&Section::top(document, errors), errors)
+}
+
 /// Leaves out users without a valid name or password.
 pub(super) fn read(top: &Section<'_>, errors: &mut Diagnostics) -> Vec<ApplicationUser> {
     let administrator = top
@@ -88,15 +126,19 @@ pub(super) fn read(top: &Section<'_>, errors: &mut Diagnostics) -> Vec<Applicati
             tags: read_tags(entry, errors),
             permissions: read_permissions(entry, errors),
             password: read_password(entry, errors),
+            binding: read_binding(entry, errors),
         };
-        users.extend(user.into_user());
+        let Some(user) = user.into_user() else { return };
+        if user.binding.is_some() && users.iter().any(|earlier| earlier.binding == user.binding) {
+            errors.at_value(&entry.path("binding"), "an earlier entry has the same Secret");
+        }
+        users.push(user);
     });
     users
 }
 
 impl RawUser {
     fn into_user(self) -> Option<ApplicationUser> {
-        let SecretKey { name: secret, key } = self.password?;
         let permissions = self.permissions.into_iter().map(|permission| VhostPermission {
             vhost: permission.vhost,
             configure: permission.configure.unwrap_or_default(),
@@ -105,8 +147,8 @@ impl RawUser {
         });
         Some(ApplicationUser {
             name: self.name?,
-            secret,
-            key,
+            password: self.password?,
+            binding: self.binding.map(|RawBinding { namespace, name }| Binding { namespace, name }),
             tags: self.tags,
             permissions: permissions.collect(),
         })
@@ -132,16 +174,42 @@ fn read_name(user: &Section<'_>, administrator: &str, errors: &mut Diagnostics) 
     None
 }
 
-fn read_password(user: &Section<'_>, errors: &mut Diagnostics) -> Option<SecretKey> {
-    if user.get("password").and_then(|source| source.get("secret")).is_none() {
-        let text = "expected `{secret: {name: NAME, key: KEY}}`; a profile must not contain the \
-                    password itself";
+fn read_password(user: &Section<'_>, errors: &mut Diagnostics) -> Option<PasswordSource> {
+    let has = |key: &str| user.get("password").is_some_and(|source| source.get(key).is_some());
+    if has("generate") == has("secret") {
+        let text = "expected either `{generate: true}` or `{secret: {name: NAME, key: KEY}}`; a \
+                    profile must not contain the password itself";
         errors.at_value(&user.path("password"), text);
         return None;
     }
 
-    let source = user.section_with_keys("password", &["secret"], errors);
-    SecretKey::read(&source, errors)
+    let source = user.section::<RawPassword>("password", errors);
+    let password = RawPassword {
+        generate: source.flag("generate", errors),
+        secret: SecretKey::read(&source, errors),
+    };
+    match password.generate {
+        Some(true) => Some(PasswordSource::Generated),
+        Some(false) => {
+            errors.at_value(&source.path("generate"), "expected true; or write `secret` instead");
+            None
+        }
+        None => password.secret.map(|SecretKey { name, key }| PasswordSource::Secret { name, key }),
+    }
+}
+
+fn read_binding(user: &Section<'_>, errors: &mut Diagnostics) -> Option<RawBinding> {
+    user.mapping("binding", errors)?;
+    let binding = user.section::<RawBinding>("binding", errors);
+
+    let namespace =
+        binding.required_text("namespace", "the name of a namespace", is_dns_label, errors);
+    let name = binding.required_text("name", "the name of a Secret", is_dns_name, errors)?;
+    if name.contains("-mqctl-") {
+        let text = "`-mqctl-` marks the Secrets of a release; choose another name";
+        errors.at_value(&binding.path("name"), text);
+    }
+    Some(RawBinding { namespace: namespace?, name })
 }
 
 fn read_tags(user: &Section<'_>, errors: &mut Diagnostics) -> Vec<String> {

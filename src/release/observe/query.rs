@@ -103,6 +103,9 @@ impl<'a> StateQuery<'a> {
         if !profile.secret_value_names().is_empty() {
             objects.push(format!("secret/{}", names.secret_values));
         }
+        if profile.generates_passwords() {
+            objects.push(format!("secret/{}", names.user_passwords));
+        }
         if profile.certificate.is_generated {
             objects.push(format!("secret/{}", profile.authority_secret()));
         }

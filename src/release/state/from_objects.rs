@@ -106,6 +106,8 @@ impl ClusterState {
             self.secret = Some(read_secret(&secret));
         } else if name == names.secret_values {
             self.secret_values = objects::read::<SecretObject>(object)?.texts();
+        } else if name == names.user_passwords {
+            self.user_passwords = Some(objects::read::<SecretObject>(object)?.texts());
         } else if name == names.retired {
             self.retired = RetiredSecrets::read(&objects::read(object)?);
         } else if name.starts_with(&record::copies_of(&names.lease)) {

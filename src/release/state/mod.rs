@@ -86,6 +86,8 @@ pub struct ClusterState {
     pub secret_annotations: SecretAnnotations,
     /// The secret values of the chart. A query by name reads them only if the profile has some.
     pub secret_values: SecretValues,
+    /// The generated passwords of `users`. A query by name reads them only if the profile has some.
+    pub user_passwords: Option<SecretValues>,
     /// The secrets that the release had before its present ones.
     pub retired: RetiredSecrets,
     /// The certificates in all other Secrets that were read.
@@ -159,6 +161,11 @@ pub enum Existence {
 }
 
 impl ClusterState {
+    /// Whether the release is installed, and has no broker or one that is not ready.
+    pub(crate) fn is_outage(&self) -> bool {
+        self.release.is_some() && self.ready().count() < self.pods.len().max(1)
+    }
+
     pub fn stateful_set_spec(&self) -> Option<&StatefulSetSpec> {
         Some(&self.stateful_set.as_ref()?.spec)
     }

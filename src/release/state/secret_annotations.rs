@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use crate::chart::SecretField;
-use crate::kube::annotations::{BOOTED_TAG, DELETED_BROKERS, PROFILE, PROTECTED};
+use crate::kube::annotations::{BINDINGS, BOOTED_TAG, DELETED_BROKERS, PROFILE, PROTECTED};
 use crate::kube::objects::SecretObject;
 use crate::kube::rebuild_note::REBUILD;
 use crate::system::secret::SecretKind;
@@ -54,6 +54,8 @@ pub struct SecretAnnotations {
     pub outdated_pods: Vec<String>,
     /// The keys of other Secrets that had the password at a rotation.
     pub password_copies: Vec<String>,
+    /// The Secrets that mqctl may have written for applications.
+    pub bindings: Vec<String>,
     /// The encoded profile of the last change.
     pub profile: Option<String>,
     /// The note of the last rebuild.
@@ -87,6 +89,7 @@ impl SecretAnnotations {
             rotating: list(ROTATING_ANNOTATION),
             outdated_pods: list(OUTDATED_PODS_ANNOTATION).unwrap_or_default(),
             password_copies: list(COPIES_ANNOTATION).unwrap_or_default(),
+            bindings: list(BINDINGS).unwrap_or_default(),
             profile: annotation(PROFILE),
             rebuild: annotation(REBUILD),
             is_protected: annotation(PROTECTED).is_some(),

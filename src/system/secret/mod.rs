@@ -201,6 +201,8 @@ pub struct SecretStore {
     by_kind: BTreeMap<SecretKind, Secret>,
     /// The secrets that the values of the profile refer to.
     pub(crate) values: references::SecretValues,
+    /// The generated passwords of `users`, if this is the content of the secrets file.
+    pub(crate) users: references::SecretValues,
 }
 
 impl SecretStore {

@@ -1,6 +1,7 @@
 //! The Erlang cookie, the password, and the users of applications.
 
 mod adopt;
+mod binding;
 mod canary;
 mod rotate;
 mod users;
@@ -8,7 +9,7 @@ mod users;
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [users::tests(), adopt::tests(), rotate::tests(), canary::tests()]
+    [users::tests(), binding::tests(), adopt::tests(), rotate::tests(), canary::tests()]
         .into_iter()
         .flatten()
         .collect()

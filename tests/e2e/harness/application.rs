@@ -9,7 +9,7 @@ use crate::harness::environment::add_images;
 use crate::harness::namespace::Namespace;
 
 /// Built by `tests/cluster/parts/client-image`.
-const IMAGE: &str = "mqctl-client:1";
+pub(crate) const IMAGE: &str = "mqctl-client:1";
 
 /// A Deployment whose pods have the label `app=NAME`. Kubernetes restarts a script that ends.
 #[derive(Clone, Copy)]

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::canaries;
 use crate::charts::custom;
+use crate::credentials::bindings;
 use crate::doctor::scenarios::{FOLDER, recorded};
 use crate::doctor::{probed, without_image};
 use crate::harness::objects::{self, PASSWORD};
@@ -229,4 +230,16 @@ fn reports_what_it_could_not_read() {
         "{run}"
     );
     assert!(files(&world)["bundle.json"].contains("cannot get resource"));
+}
+
+#[test]
+fn contains_no_generated_password() {
+    let world = bindings::applied(probed(World::installed()));
+    let password = bindings::password(&world);
+    world.respond("kubectl * logs *", 0, &format!("[pod/prodmq-0/rabbitmq] seen {password}\n"), "");
+    assert_same_findings(&world, &["prodmq"]);
+
+    let all: String = files(&world).into_values().collect();
+    assert!(all.contains("seen "), "{all}");
+    assert!(!all.contains(&password) && !all.contains(&objects::base64(&password)), "{all}");
 }

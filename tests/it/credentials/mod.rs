@@ -3,6 +3,7 @@
 pub mod adopt;
 mod adopt_chart_secret;
 mod adopt_new_password;
+pub mod bindings;
 pub mod certificate;
 mod command_approval;
 mod copies;

@@ -253,20 +253,20 @@ fn reports_all_mistakes_of_users() {
     $ mqctl upgrade prodmq --yes   [exit 65]
     error: profiles/prodmq.yaml has 15 mistakes
       8:10  `users.1.name`                 an earlier entry has the same name
-      8:28  `users.1.password`             expected `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
+      8:28  `users.1.password`             expected either `{generate: true}` or `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
       8:57  `users.1.permissions.0.read`   expected a regular expression on one line; '.*' matches all names
       8:71  `users.1.permissions.1.vhost`   an earlier entry has the same virtual host
       8:83  `users.1.permissions.2.vhost`   expected the name of a virtual host, 1 to 255 bytes
       9:3   `users.2.permissions`          missing; for example `permissions: [{vhost: /, configure: '.*', write: '.*', read: '.*'}]`
       9:10  `users.2.name`                 this is the administrator in `credentials`; choose another name
-      9:26  `users.2.password`             expected `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
+      9:26  `users.2.password`             expected either `{generate: true}` or `{secret: {name: NAME, key: KEY}}`; a profile must not contain the password itself
       9:42  `users.2.tags`                 RabbitMQ ignores `admin`; did you mean `administrator`?
       9:42  `users.2.tags`                 expected tags with 1 to 64 of a-z, A-Z, 0-9, `.`, `_` and `-`
      10:10  `users.3.name`                 RabbitMQ lets this user log in only from the broker's own host; choose another name
      10:36  `users.3.password.secret.key`   missing; expected a key of the Secret
      10:46  `users.3.password.secret`      unknown key; known here: name, key
      10:69  `users.3.permissions`          expected a list, found text
-     11:3   `users.4`                      expected a mapping with name, password, permissions, tags
+     11:3   `users.4`                      expected a mapping with name, password, binding, permissions, tags
     hint: mqctl profile schema   # a JSON Schema, for your editor
     ");
 }

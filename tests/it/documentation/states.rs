@@ -27,6 +27,7 @@ pub fn given(state: &str) -> World {
         "a broker with a classic queue" => recover::replace::whole(),
         "a damaged file" => recover::damaged_files::damaged("quorum-wal"),
         "an interrupted rotation" => interrupted_rotation(),
+        "a user with a binding" => credentials::bindings::applied(running()),
         "lost credentials" => credentials::adopt::forgotten(PASSWORD),
         "a release without a profile" => crate::discovery::running(),
         "a full shutdown without a profile" => crate::discovery::after_a_shutdown(),

@@ -4,11 +4,12 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::adopt::read_to_rotate;
+use crate::commands::bindings::Bindings;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
-use crate::release::permissions::CERTIFICATE_PERMISSIONS;
+use crate::release::permissions::RENEWAL_PERMISSIONS;
 use crate::release::state::ClusterState;
 use crate::system::certificate::Certificate;
 use crate::ui::page::{Page, Table};
@@ -18,11 +19,29 @@ mod tasks;
 
 pub(super) fn renew(context: &Context, release: &Release) -> Result<ExitCode> {
     context.require_tools()?;
-    let state = read_to_rotate(context, release, &CERTIFICATE_PERMISSIONS)?;
+    let state = read_to_rotate(context, release, &RENEWAL_PERMISSIONS)?;
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let plan = Plan { timeout, ..planner::renew(release, &state)? };
+    let mut plan = Plan { timeout, ..planner::renew(release, &state)? };
+
+    // A binding must not keep an expired certificate from being renewed with the same authority.
+    let is_new = changes_authority(release, &state);
+    let bindings = Bindings { tools: &context.tools, release, state: &state };
+    match bindings.update_authority(is_new) {
+        Ok(steps) => plan.steps.extend(steps),
+        Err(error) if is_new => return Err(error),
+        Err(error) => plan.warnings.push(format!("the bindings stay as they are: {error}").into()),
+    }
     context.run_plan(&plan, &mut state.secret.unwrap_or_default())
+}
+
+/// Whether the next certificate may have another authority than the present one.
+fn changes_authority(release: &Release, state: &ClusterState) -> bool {
+    let profile = &release.profile;
+    let present = profile.tls_secret().and_then(|name| state.tls_secret(name)?.authorities.first());
+    let next =
+        state.tls_secret(&profile.authority_secret()).and_then(|secret| secret.chain.first());
+    present.zip(next).is_none_or(|(present, next)| present.fingerprint != next.fingerprint)
 }
 
 /// The brokers' certificate and its authority.

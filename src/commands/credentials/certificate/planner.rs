@@ -2,7 +2,7 @@
 
 use super::tasks::{Authority, CreateAuthority, IssueCertificate, VerifyTlsLogin};
 use crate::commands::deploy::preconditions::refusal;
-use crate::engine::{Plan, Step, create_secret};
+use crate::engine::{Plan, Step, StepId, create_secret};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -10,6 +10,8 @@ use crate::profile::{Profile, Release, tls};
 use crate::release::state::{ClusterState, Existence};
 use crate::system::timestamp::Timestamp;
 use crate::text::{Text, mqctl, text};
+
+pub(crate) const STEP: StepId = StepId("issue the certificate");
 
 /// Checks the Secret in `tls.secret`. Otherwise, an upgrade would replace a running broker with one
 /// that cannot start.
@@ -127,8 +129,9 @@ fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
     let authority = Authority::of(profile);
 
     let detail = format!("new certificate for 2 years, signed by Secret {}", authority.secret);
-    let mut step =
-        Step::changes(format!("Secret {secret}"), detail).done(format!("Secret {secret} written"));
+    let mut step = Step::changes(format!("Secret {secret}"), detail)
+        .id(STEP)
+        .done(format!("Secret {secret} written"));
 
     if state.tls_secret(&authority.secret).is_none() {
         if state.tls_secret(&secret).is_some() {

@@ -49,10 +49,11 @@ pub(super) struct Authority {
 
 impl Authority {
     pub(super) fn of(profile: &Profile) -> Self {
-        let has_secrets_file =
-            profile.credentials.password.is_none() || profile.credentials.erlang_cookie.is_none();
         let copy = secrets_file::secrets_file_path(&profile.path, &format!("{}.ca", profile.name));
-        Self { secret: profile.authority_secret(), copy: has_secrets_file.then_some(copy) }
+        Self {
+            secret: profile.authority_secret(),
+            copy: profile.has_secrets_file().then_some(copy),
+        }
     }
 
     /// Returns the `data` of the Secret in the copy, or `None` if no copy exists.

@@ -1,4 +1,4 @@
-//! `mqctl credentials rotate NAME [--cookie | --certificate] [--abandon]`
+//! `mqctl credentials rotate NAME [--cookie | --certificate | --user USER] [--abandon]`
 
 use anyhow::Result;
 use clap::Args;
@@ -29,6 +29,7 @@ pub(crate) mod dependents;
 pub mod planner;
 mod probe_login;
 pub(crate) mod rotation;
+mod user;
 mod with_probe_login;
 
 /// Change the password or the Erlang cookie
@@ -54,6 +55,11 @@ pub struct RotateArgs {
     /// Renew the generated TLS certificate instead; needs no restart
     #[arg(long, conflicts_with = "cookie")]
     pub certificate: bool,
+    /// Change the generated password of this entry of `users` instead
+    ///
+    /// mqctl also updates the Secret of its `binding`.
+    #[arg(long, value_name = "USER", conflicts_with_all = ["cookie", "certificate", "abandon"])]
+    pub user: Option<String>,
     /// Cancel an interrupted change, and return to the old secret
     #[arg(long, conflicts_with = "certificate")]
     pub abandon: bool,
@@ -69,6 +75,9 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     if args.certificate {
         return certificate::renew(context, &release);
+    }
+    if let Some(name) = &args.user {
+        return user::run(context, &release, name);
     }
     let kind = args.secret();
     if args.abandon {

@@ -15,4 +15,5 @@ pub(crate) mod scale;
 pub(crate) mod secret_values;
 pub(crate) mod store_credentials;
 pub(crate) mod upgrade;
+pub(crate) mod user_passwords;
 pub(crate) mod users;

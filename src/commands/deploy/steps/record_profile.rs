@@ -2,15 +2,22 @@
 
 use serde_json::json;
 
-use crate::engine::{Impact, Step};
+use crate::engine::{Impact, Plan, Step};
 use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::profile::{Release, record};
 use crate::release::state::ClusterState;
 use crate::system::process::StdinPart;
 
+/// The record comes first: after an interruption, the next run may have nothing left to change.
+pub(crate) fn add_to(plan: &mut Plan, release: &Release, state: &ClusterState) {
+    if plan.steps.iter().any(|step| step.impact != Impact::ReadOnly) {
+        plan.steps.splice(0..0, update(release, state));
+    }
+}
+
 /// Returns the step that replaces another record. The first one is written with the Secret itself.
-pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
+fn update(release: &Release, state: &ClusterState) -> Option<Step> {
     let recorded = state.secret_annotations.profile.as_ref()?;
     let current = record::encode(&release.profile);
     if *recorded == current {

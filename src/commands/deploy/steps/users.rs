@@ -1,44 +1,61 @@
 //! Creates, changes and deletes the users of applications. No step involves Helm or restarts a pod.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use anyhow::Result;
 
+use super::user_passwords;
 use crate::chart::ResourceNames;
 use crate::commands::deploy::release_change::ReleaseChange;
 use crate::engine::execution::Execution;
-use crate::engine::{Impact, Step, Task};
+use crate::engine::{Impact, Step, StepId, Task};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::connections::{ClientFilter, may_restrict};
-use crate::rabbitmq::users::{self, ApplicationUser, ExistingUser, UserReport, VhostPermission};
+use crate::rabbitmq::users::{
+    self, ApplicationUser, ExistingUser, Passwords, UserReport, VhostPermission,
+};
 use crate::release::drift::DriftKind;
 use crate::release::users::UserState;
 use crate::system::units::count;
 use crate::text::Text;
+
+pub(crate) const WRITE_STEP: StepId = StepId("write the users");
+
+/// The steps that store the generated passwords, and then write the users.
+pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
+    let ReleaseChange { release, state, .. } = *change;
+    let Some(UserState { passwords: Some(passwords), generated, report }) = &state.users else {
+        return Ok(Vec::new());
+    };
+
+    let mut steps = user_passwords::store(release, state, generated);
+    steps.extend(write_changed(&release.profile.users, passwords, report.as_ref().ok())?);
+    Ok(steps)
+}
 
 /// The step for the users that are missing or different. It covers all users if no broker has
 /// answered.
 ///
 /// # Errors
 /// The broker reports that it cannot have one of the users.
-pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Option<Step>, Failure> {
-    let Release { profile, target, .. } = change.release;
-    let Some(UserState { passwords: Some(passwords), report }) = &change.state.users else {
-        return Ok(None);
-    };
-    let report = report.as_ref().ok();
+pub(crate) fn write_changed(
+    desired: &[ApplicationUser],
+    passwords: &Arc<Passwords>,
+    report: Option<&UserReport>,
+) -> Result<Option<Step>, Failure> {
+    let target = &passwords.target;
     if let Some(problem) = report.and_then(|report| report.problem.as_ref()) {
         let failure = Failure::before_changes(ErrorKind::Mismatch, problem.message());
         return Err(failure.hint(problem.hint(target)));
     }
 
-    let mut effects = report.map_or_else(Vec::new, |report| new_vhosts(&profile.users, report));
+    let mut effects = report.map_or_else(Vec::new, |report| new_vhosts(desired, report));
     let mut changed = Vec::new();
-    for user in &profile.users {
+    for user in desired {
         let lines = describe_user(user, report, &users::owner_tag(target));
         if !lines.is_empty() {
             changed.push(user.clone());
@@ -59,6 +76,7 @@ pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Option<Step>, Failure>
     let names: Vec<&str> = changed.iter().map(|user| user.name.as_str()).collect();
     let title = format!("write {}", count(names.len(), "user"));
     let step = Step::new(impact, title, "needs no restart")
+        .id(WRITE_STEP)
         .effects(effects)
         .action(WriteUsers(users::write(&changed, passwords)))
         .done(format!("users written: {}", names.join(", ")));
@@ -109,7 +127,7 @@ pub(crate) fn warning(change: &ReleaseChange<'_>) -> Option<Text> {
             let reason = change.answers().find_map(|(_, answer)| answer.as_ref().err())?;
             format!("no broker answered, so the plan may lack changes of users: {reason}")
         }
-        Some(UserState { report: Err(reason), passwords: None }) => {
+        Some(UserState { report: Err(reason), passwords: None, .. }) => {
             format!("{reason}; the plan repairs the brokers and leaves all users as they are")
         }
         Some(UserState { report: Err(reason), .. }) => {
@@ -124,6 +142,19 @@ pub(crate) fn warning(change: &ReleaseChange<'_>) -> Option<Text> {
         }
     };
     Some(warning.into())
+}
+
+/// Whether the brokers have the user with the tags and the permissions of the profile.
+pub(crate) fn has_desired_access(
+    user: &ApplicationUser,
+    report: &UserReport,
+    target: &Target,
+) -> bool {
+    report.existing.iter().any(|existing| {
+        existing.name == user.name
+            && describe_tags(user, existing, &users::owner_tag(target)).is_none()
+            && describe_permissions(user, &existing.permissions).is_empty()
+    })
 }
 
 fn new_vhosts(desired: &[ApplicationUser], report: &UserReport) -> Vec<String> {
@@ -169,7 +200,7 @@ fn describe_user(user: &ApplicationUser, report: Option<&UserReport>, owner: &st
 }
 
 fn describe_new_user(user: &ApplicationUser, sign: char) -> Vec<String> {
-    let mut line = format!("{sign} user `{}`: password from Secret {}", user.name, user.secret);
+    let mut line = format!("{sign} user `{}`: {}", user.name, user.password);
     if !user.tags.is_empty() {
         line += &format!(", tags [{}]", user.tags.join(", "));
     }
@@ -190,10 +221,7 @@ fn describe_changed_user(
 
     let mut lines = Vec::new();
     if !existing.login {
-        lines.push(format!(
-            "~ user `{name}`: password from Secret {}; the old one stops working",
-            user.secret
-        ));
+        lines.push(format!("~ user `{name}`: {}; the old one stops working", user.password));
     }
     lines.extend(tag_change);
     lines.extend(describe_permissions(user, &existing.permissions));

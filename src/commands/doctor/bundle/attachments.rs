@@ -92,7 +92,7 @@ fn used_secrets(snapshot: &Snapshot) -> Vec<String> {
     for spec in specs {
         secrets.extend(spec.secret_names());
     }
-    secrets.extend(profile.users.iter().map(|user| user.secret.as_str()));
+    secrets.extend(profile.users.iter().map(|user| user.secret().unwrap_or(&names.user_passwords)));
 
     secrets.iter().map(|name| format!("secret/{name}")).collect()
 }

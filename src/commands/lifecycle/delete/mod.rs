@@ -3,6 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 
+use crate::commands::bindings::Bindings;
 use crate::commands::definitions::export_first;
 use crate::commands::deploy::preconditions::deletes_volumes;
 use crate::commands::deploy::steps::{pending_release, repair_record};
@@ -29,7 +30,7 @@ pub mod planner;
 ///
 /// --purge also deletes the volumes, the Secret and the Service. This cannot be undone, and needs
 /// the release name, typed or as --confirm RELEASE. mqctl saves the definitions first. The profile
-/// and its secrets file are kept.
+/// and its secrets file are kept. The Secrets that mqctl has written for applications are deleted.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -56,6 +57,10 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
 
     let (mut plan, state) = plan(context, &release, args)?;
+    if args.purge {
+        let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
+        plan.steps.splice(0..0, bindings.delete_all()?);
+    }
     let migration_step = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
     plan.steps.splice(0..0, migration_step);
 

@@ -297,6 +297,12 @@ fn after_purge(release: &Release, state: &ClusterState) -> Vec<Text> {
             release.names.secret_values
         )));
     }
+    if state.user_passwords.is_some() {
+        lines.push(Text::from(format!(
+            "Secret {} is kept too: it may have the only copy of the passwords of `users`",
+            release.names.user_passwords
+        )));
+    }
     lines
 }
 

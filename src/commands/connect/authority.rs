@@ -1,0 +1,51 @@
+//! Gives clients on this computer the certificate of the authority that has signed the brokers'.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::kube::objects::SecretObject;
+use crate::kube::{kubectl, objects};
+use crate::profile::Release;
+use crate::release::state::BrokerPod;
+use crate::release::tls_secret::TlsSecret;
+use crate::system::atomic_file::{self, Readers};
+use crate::system::digest;
+use crate::system::secret::SecretStore;
+
+/// Saves `ca.crt` in mqctl's cache, and returns its path. Returns `None` if the pod has no Secret
+/// with a certificate and its authority that the user may read.
+pub(super) fn save(
+    context: &Context,
+    release: &Release,
+    pod: &BrokerPod,
+) -> Result<Option<PathBuf>> {
+    let mut names = pod.object.spec.secret_names();
+    if let Some(name) = release.profile.tls_secret() {
+        names = [name].into();
+    }
+    let names: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
+    if names.is_empty() {
+        return Ok(None);
+    }
+
+    let reply =
+        context.tools.run(&kubectl::get(&release.target, &names), &SecretStore::default())?;
+    let pem: String = objects::read_all::<SecretObject>(&reply)?
+        .iter()
+        .map(TlsSecret::from_secret)
+        .filter(|secret| !secret.chain.is_empty())
+        .filter_map(|secret| secret.authorities_pem)
+        .collect();
+    if pem.is_empty() {
+        return Ok(None);
+    }
+
+    let name = digest::sha256_prefix([pem.as_bytes()], 12);
+    let file = context.cache()?.join(format!("authorities/{name}.crt"));
+    if !context.globals.dry_run {
+        atomic_file::write(&file, &pem, Readers::OwnerOnly)?;
+    }
+    Ok(Some(file))
+}

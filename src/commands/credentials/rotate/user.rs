@@ -1,0 +1,105 @@
+//! `mqctl credentials rotate NAME --user USER`
+//!
+//! The new password is stored first. The remaining steps are those that an upgrade would plan, so
+//! an upgrade finishes an interrupted rotation, and so does another rotation.
+
+use std::slice;
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use crate::commands::bindings::Bindings;
+use crate::commands::bindings::content::{Content, WITH_PASSWORD};
+use crate::commands::credentials::adopt::read_to_rotate;
+use crate::commands::credentials::retire_secrets::retire;
+use crate::commands::deploy::preconditions::require_ready_pod;
+use crate::commands::deploy::steps::{user_passwords, users as user_steps};
+use crate::context::Context;
+use crate::engine::{Plan, Step};
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::profile::Release;
+use crate::rabbitmq::broker;
+use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords, UserReport};
+use crate::release::generated_passwords::{GeneratedPasswords, PasswordOrigin};
+use crate::release::permissions::RENEWAL_PERMISSIONS;
+use crate::system::secret::{Secret, SecretKind, SecretStore};
+use crate::text::mqctl;
+
+pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<ExitCode> {
+    let Release { profile, target, .. } = release;
+    let user = users::find(&profile.users, name)?;
+    require_generated(release, user)?;
+
+    context.require_tools()?;
+    let state = read_to_rotate(context, release, &RENEWAL_PERMISSIONS)?;
+    let pod = require_ready_pod(profile, &state)?;
+
+    // Choose the new password.
+    let mut generated = GeneratedPasswords::resolve(profile, &state)?;
+    let Some(old) = generated.get(name).filter(|_| generated.unstored.is_empty()) else {
+        return Err(not_applied(release).into());
+    };
+    let new = Secret::generate()?;
+    generated.set(name, &new, PasswordOrigin::Generated);
+
+    // Plan the binding and the broker, and check that nothing but the password changes there.
+    let bindings = Bindings { tools: &context.tools, release, state: &state };
+    let write_binding = write_binding(&bindings, user, &new)?;
+
+    let by_user = [(name.to_owned(), new)].into();
+    let passwords = Arc::new(Passwords { target: target.clone(), by_user });
+    let query = users::query(&pod.name, slice::from_ref(user), &passwords);
+    let report: UserReport = broker::read(&context.tools.run(&query, &SecretStore::default())?)
+        .map_err(|reason| Failure::before_changes(ErrorKind::Failed, reason))?;
+    if !user_steps::has_desired_access(user, &report, target) {
+        return Err(not_applied(release).into());
+    }
+
+    let retired = [(SecretKind::Password, old.fingerprint())];
+    let mut steps = Vec::from_iter(retire(release, &state, &retired));
+    steps.extend(user_passwords::store(release, &state, &generated));
+    steps.extend(user_steps::write_changed(slice::from_ref(user), &passwords, Some(&report))?);
+    steps.extend(write_binding);
+
+    let next = format!(
+        "`{name}` has a new password; restart applications that read it only at their start"
+    );
+    let plan = Plan {
+        summary: format!("new password for `{name}`; open connections stay open"),
+        next_steps: vec![next.into()],
+        ..Plan::new("credentials rotate", release, &state, steps)
+    };
+    context.run_plan(&plan, &mut SecretStore::default())
+}
+
+fn write_binding(
+    bindings: &Bindings<'_>,
+    user: &ApplicationUser,
+    password: &Secret,
+) -> Result<Option<Step>> {
+    let Some(binding) = &user.binding else { return Ok(None) };
+    let secret = bindings.fetch(binding)?;
+    let content = Content::new(bindings.release, user, password);
+
+    let keys = bindings.changed_keys(&secret, &content);
+    if keys != WITH_PASSWORD.into() {
+        return Err(not_applied(bindings.release).into());
+    }
+    bindings.write(&secret, content, &keys).map(Some)
+}
+
+fn require_generated(release: &Release, user: &ApplicationUser) -> Result<(), Failure> {
+    let PasswordSource::Secret { name, .. } = &user.password else { return Ok(()) };
+
+    let message = format!("the password of `{}` comes from your Secret `{name}`", user.name);
+    let hint =
+        mqctl!["upgrade", release.profile.name].comment("after you have changed that Secret");
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
+}
+
+fn not_applied(release: &Release) -> Failure {
+    let message = "`users` differs from the cluster in more than this password";
+    let hint = mqctl!["upgrade", release.profile.name].comment("then rotate again");
+    Failure::before_changes(ErrorKind::Mismatch, message).hint(hint)
+}

@@ -1,0 +1,250 @@
+//! Generated passwords of `users`, and the Secrets of applications.
+
+use std::fs;
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::certificate;
+use crate::errors::invalid_input::{refused, refused_at_once};
+use crate::harness::objects::{self, base64};
+use crate::harness::world::{PROFILE, World};
+
+const USERS: &str = "users:
+- name: orders
+  password: {generate: true}
+  binding: {namespace: shop, name: orders-mq}
+  permissions: [{vhost: shop/eu, read: '.*'}]
+";
+const FILE: &str = "work/profiles/prodmq.secrets.yaml";
+const UPGRADE: [&str; 3] = ["upgrade", "prodmq", "--yes"];
+const CONFIRMED: [&str; 4] = ["upgrade", "prodmq", "--confirm", "prodmq"];
+const PURGE: [&str; 5] = ["delete", "prodmq", "--purge", "--confirm", "prodmq"];
+const ROTATE: [&str; 6] = ["credentials", "rotate", "prodmq", "--user", "orders", "--yes"];
+
+fn declared(world: World) -> World {
+    world.profile("prodmq", &format!("{PROFILE}{USERS}"));
+    world.object("namespace.shop", &objects::named("Namespace", "shop"));
+    world
+}
+
+/// The broker has the user, and reports every password as new.
+pub fn applied(world: World) -> World {
+    let world = declared(world);
+    world.run(&UPGRADE).assert_exit(0);
+
+    let permission = json!({"vhost": "shop/eu", "configure": "", "write": "", "read": ".*"});
+    let user = json!({"name": "orders", "login": false, "tags": [], "permissions": [permission]});
+    world.answer("*users:read", &json!({"vhosts": ["shop/eu"], "existing": [user]}));
+    world
+}
+
+fn data(world: &World, secret: &str) -> Value {
+    let text = fs::read_to_string(world.path(&format!("cluster/secret.{secret}")));
+    text.map_or(Value::Null, |text| serde_json::from_str::<Value>(&text).unwrap()["data"].take())
+}
+
+/// The password, which must be the same in the file and in both Secrets.
+#[track_caller]
+pub fn password(world: &World) -> String {
+    let file: Value = serde_yaml::from_str(&fs::read_to_string(world.path(FILE)).unwrap()).unwrap();
+    let password = file["users"]["orders"].as_str().unwrap();
+    assert_eq!(data(world, "prodmq-mqctl-users")["orders"], base64(password));
+    assert_eq!(data(world, "orders-mq")["password"], base64(password));
+    password.to_owned()
+}
+
+fn store_foreign_secret(world: &World) {
+    let mut secret = objects::named("Secret", "orders-mq");
+    secret["metadata"]["annotations"] = json!({"mqctl/binding-of": "staging/prodmq"});
+    secret["data"] = json!({"password": base64("theirs")});
+    world.object("secret.orders-mq", &secret);
+}
+
+#[test]
+fn shows_the_plans() {
+    let first = declared(World::installed()).run(&["plan", "prodmq"]).assert_exit(0);
+    first.assert_unchanged();
+
+    let world = applied(World::installed());
+    let rotation = world.run(&[&ROTATE[..], &["--dry-run"]].concat()).assert_exit(0);
+    world.profile("prodmq", PROFILE);
+    let removal = world.run(&["plan", "prodmq"]).assert_exit(0);
+    assert_snapshot!([first, rotation, removal].map(|run| run.output()).join("\n"));
+}
+
+#[test]
+fn writes_the_connection_and_prints_no_password() {
+    let world = declared(World::new());
+    let run = world.run(&["install", "prodmq", "--yes", "-vv"]).assert_exit(0);
+    let password = password(&world);
+    let uri = format!("amqp://orders:{password}@prodmq.rabbitmq.svc:5672/shop%2Feu");
+
+    let expected = [
+        ("type", "rabbitmq"),
+        ("provider", "mqctl"),
+        ("host", "prodmq.rabbitmq.svc"),
+        ("port", "5672"),
+        ("vhost", "shop/eu"),
+        ("username", "orders"),
+        ("password", &password),
+        ("uri", &uri),
+    ];
+    assert_eq!(
+        data(&world, "orders-mq"),
+        Value::from_iter(expected.map(|(key, text)| (key, base64(text))))
+    );
+
+    for secret in [base64(&password), base64(&uri), password] {
+        assert!(!run.output().contains(&secret), "{run}");
+        assert!(!run.calls.iter().any(|call| call.args.join(" ").contains(&secret)));
+        for (file, bytes) in world.files() {
+            assert!(
+                file.ends_with(".secrets.yaml")
+                    || !String::from_utf8_lossy(&bytes).contains(&secret)
+            );
+        }
+    }
+}
+
+#[test]
+fn upgrade_finishes_a_killed_rotation() {
+    let world = applied(World::installed());
+    World::after_each_kill(
+        || world.copy(),
+        &ROTATE,
+        |world| {
+            let run = world.run(&UPGRADE).assert_exit(0);
+            let write = run.calls.iter().find(|call| call.function() == Some("mqctl_users:write"));
+            assert!(write.unwrap().stdin.contains(&password(world)));
+        },
+    );
+}
+
+#[test]
+fn finds_the_secret_of_a_killed_upgrade_again() {
+    World::after_each_kill(
+        || declared(World::installed()),
+        &UPGRADE,
+        |world| {
+            world.profile("prodmq", PROFILE);
+            world.run(&CONFIRMED).assert_exit(0);
+            assert_eq!(data(world, "orders-mq"), Value::Null);
+        },
+    );
+}
+
+#[test]
+fn another_checkout_never_brings_back_a_rotated_password() {
+    let world = applied(World::installed());
+    let old = password(&world);
+    let old_file = fs::read_to_string(world.path(FILE)).unwrap();
+    world.run(&ROTATE).assert_exit(0);
+    let new = password(&world);
+    assert_ne!(new, old);
+
+    fs::write(world.path(FILE), &old_file).unwrap();
+    world.run(&UPGRADE).assert_exit(0);
+    assert_eq!(password(&world), new);
+
+    fs::write(world.path(FILE), &old_file).unwrap();
+    world.remove("cluster/secret.prodmq-mqctl-users");
+    world.run(&UPGRADE).assert_exit(0);
+    assert_ne!(password(&world), old);
+}
+
+#[test]
+fn rotation_applies_no_other_change() {
+    assert!(
+        refused(&declared(World::installed()).run(&ROTATE), 78).contains("mqctl upgrade prodmq")
+    );
+
+    let world = applied(World::installed());
+    for (from, to) in [
+        ("read:", "write:"),
+        ("orders-mq", "other"),
+        ("generate: true", "secret: {name: a, key: b}"),
+    ] {
+        world.profile("prodmq", &format!("{PROFILE}{}", USERS.replace(from, to)));
+        assert!(refused(&world.run(&ROTATE), 78).contains("mqctl upgrade prodmq"));
+    }
+}
+
+#[test]
+fn neither_overwrites_nor_deletes_a_foreign_secret() {
+    let world = applied(World::installed());
+    store_foreign_secret(&world);
+    assert_snapshot!(refused(&world.run(&CONFIRMED), 78));
+
+    world.profile("prodmq", PROFILE);
+    for command in [&UPGRADE[..], &PURGE] {
+        let world = world.copy();
+        world.run(command).assert_exit(0);
+        assert_eq!(data(&world, "orders-mq")["password"], base64("theirs"));
+    }
+}
+
+#[test]
+fn deletes_a_binding_only_with_the_name_of_the_release() {
+    let world = applied(World::installed());
+    world.profile("prodmq", PROFILE);
+    refused(&world.run(&UPGRADE), 64);
+
+    let purge = world.run(&PURGE).assert_exit(0);
+    assert!(purge.output().contains("Secret prodmq-mqctl-users is kept"), "{purge}");
+    assert_eq!(data(&world, "orders-mq"), Value::Null);
+}
+
+#[test]
+fn checks_the_permission_in_the_namespace_of_the_application() {
+    let world = declared(World::installed());
+    let attributes = json!({"verb": "create", "resource": "secrets"});
+    let review = json!({"spec": {"resourceAttributes": attributes}, "status": {"allowed": false}});
+    world.respond("kubectl *--namespace shop create *", 0, &review.to_string(), "");
+    assert!(refused(&world.run(&UPGRADE), 77).contains("namespace `shop`: create secrets"));
+}
+
+#[test]
+fn connect_passes_login_virtual_host_and_authority() {
+    let world = applied(World::installed());
+    world.profile("prodmq", &format!("{PROFILE}{USERS}tls: {{secret: mq-tls}}\n"));
+    certificate::store(&world, "mq-tls", "root -1 90 subjectAltName=DNS:localhost");
+    let ports = json!([{"name": "amqps", "port": 5671}, {"name": "mqtt", "port": 1883}]);
+    world.object("service.prodmq", &objects::service(&ports));
+    let variable = |name| {
+        let run = world.run(&[
+            "connect",
+            "prodmq",
+            "--user",
+            "orders",
+            "--exec",
+            "--",
+            "/usr/bin/printenv",
+            name,
+        ]);
+        run.assert_exit(0).stdout.trim().to_owned()
+    };
+
+    let url = variable("AMQP_URL");
+    assert!(url.starts_with(&format!("amqps://orders:{}@", password(&world))), "{url}");
+    assert!(url.ends_with("/shop%2Feu"), "{url}");
+    assert!(variable("MQTT_URL").starts_with("mqtt://shop%2Feu%3Aorders:"));
+
+    let file = world.path(variable("RABBITMQ_CA_FILE").trim_start_matches("~/"));
+    assert_eq!(base64(&fs::read_to_string(file).unwrap()), data(&world, "mq-tls")["ca.crt"]);
+
+    let unknown = world.run(&["connect", "prodmq", "--user", "order"]).assert_exit(64);
+    assert!(unknown.stderr.contains("which lists orders"), "{unknown}");
+}
+
+#[test]
+fn reports_all_mistakes() {
+    let world = World::new();
+    let more = "\
+- {name: a, permissions: [], password: {generate: true}, binding: {namespace: shop, name: orders-mq}}
+- {name: b, permissions: [], password: {generate: false}, binding: {name: prodmq-mqctl-ca}}
+- {name: c, permissions: [], password: {generate: true, secret: {}}, binding: shop}
+";
+    world.profile("prodmq", &format!("{PROFILE}{USERS}{more}"));
+    assert_snapshot!(refused_at_once(&world.run(&UPGRADE), 65));
+}
