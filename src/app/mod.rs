@@ -14,7 +14,7 @@ use crate::commands::lifecycle::{delete, restart, start, stop, unlock};
 use crate::commands::recover::force_boot;
 use crate::commands::{
     check, connect, credentials, definitions, doctor, explain, export, expose, init, inspect, list,
-    logs, migrate, profile, rebuild, recover, status, version,
+    logs, migrate, profile, queues, rebuild, recover, status, version,
 };
 use crate::context::Context;
 use crate::context::globals::Globals;
@@ -96,6 +96,7 @@ pub enum Command {
     Rebuild(rebuild::RebuildArgs),
     Credentials(credentials::CredentialsArgs),
     Definitions(definitions::DefinitionsArgs),
+    Queues(queues::QueuesArgs),
     Profile(profile::ProfileArgs),
     Chart(chart::ChartArgs),
     Export(export::ExportArgs),
@@ -133,6 +134,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Rebuild(args) => rebuild::run(args, context),
         Command::Credentials(args) => credentials::run(args, context),
         Command::Definitions(args) => definitions::run(args, context),
+        Command::Queues(args) => queues::run(args, context),
         Command::Profile(args) => profile::run(args, context),
         Command::Chart(args) => chart::run(args, context),
         Command::Export(args) => export::run(args, context),
@@ -198,6 +200,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         &[
             ("list", "List all RabbitMQ releases"),
             ("status, logs", "Show the state or the logs of all brokers"),
+            ("queues", "Look into queues, and move or delete their messages"),
         ],
     ),
     (

@@ -18,6 +18,7 @@ pub(crate) mod list;
 pub mod logs;
 pub mod migrate;
 pub mod profile;
+pub(crate) mod queues;
 pub mod rebuild;
 pub mod recover;
 pub(crate) mod status;

@@ -57,6 +57,15 @@ pub enum Function {
     #[strum(serialize = "mqctl_users:delete")]
     DeleteUsers,
 
+    #[strum(serialize = "mqctl_messages:find")]
+    FindQueues,
+    #[strum(serialize = "mqctl_messages:peek")]
+    PeekMessages,
+    #[strum(serialize = "mqctl_messages:purge")]
+    PurgeQueue,
+    #[strum(serialize = "mqctl_move:move")]
+    MoveMessages,
+
     #[strum(serialize = "mqctl_definitions:export")]
     ExportDefinitions,
     #[strum(serialize = "mqctl_definitions:import")]

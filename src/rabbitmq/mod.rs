@@ -24,6 +24,7 @@ pub mod inventory;
 pub mod log;
 pub(crate) mod login;
 pub(crate) mod membership;
+pub(crate) mod messages;
 pub(crate) mod open_users;
 pub mod queue_repair;
 pub mod queue_report;

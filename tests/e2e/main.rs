@@ -32,6 +32,7 @@ mod drill;
 mod families;
 mod harness;
 mod lifecycle;
+mod messages;
 mod migrate;
 mod operator;
 mod pipelines;
@@ -57,6 +58,7 @@ fn main() -> std::process::ExitCode {
         ("documentation", documentation::tests()),
         ("diagnosis", diagnosis::tests()),
         ("definitions", definitions::tests()),
+        ("messages", messages::tests()),
         ("broker", broker::tests()),
         ("pipelines", pipelines::tests()),
         ("soak", drill::soak::tests()),

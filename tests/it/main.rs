@@ -34,6 +34,7 @@ mod harness;
 mod init;
 mod install;
 mod lifecycle;
+mod messages;
 mod migrate;
 mod plan;
 mod profile;

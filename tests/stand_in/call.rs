@@ -13,7 +13,7 @@ const READING_VERBS: [&str; 9] =
     ["list", "status", "history", "get", "logs", "version", "ls-files", "template", "show"];
 
 /// Functions in a broker that change nothing. Any other counts as a change.
-const READING_FUNCTIONS: [&str; 12] = [
+const READING_FUNCTIONS: [&str; 14] = [
     "mqctl_status:read",
     "mqctl_queues:list",
     "mqctl_clients:list",
@@ -21,6 +21,8 @@ const READING_FUNCTIONS: [&str; 12] = [
     "mqctl_credentials:open_users",
     "mqctl_tls:log_in",
     "mqctl_users:read",
+    "mqctl_messages:find",
+    "mqctl_messages:peek",
     "mqctl_definitions:export",
     "mqctl_migration:inventory",
     "mqctl_cluster:evidence",

@@ -23,6 +23,7 @@ const NAME_IS_OPTIONAL: &[&str] = &[
     "logs",
     "plan",
     "profile check",
+    "queues peek",
     "start",
     "status",
     "upgrade",

@@ -1,4 +1,4 @@
-%% All differences between RabbitMQ 3.10 and 4.3. The older call is the second one in each function.
+%% The differences between RabbitMQ 3.10 and 4.3, except those of messages. The older call is the second one in each function.
 -module(mqctl_versions).
 
 -export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_folder/0, forget/2, join/1]).

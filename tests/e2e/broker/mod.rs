@@ -48,6 +48,7 @@ fn each_function(world: &mut World) {
     credentials(&caller);
     users(&caller);
     queues(&caller);
+    messages(&caller);
     definitions(&caller);
     migration(&caller);
     members(&caller);
@@ -200,6 +201,26 @@ fn queues(caller: &Caller<'_>) {
     assert!(unknown.iter().all(|key| ["login", "khepri"].contains(&key.as_str())), "{status:#}");
     assert_eq!(status["differingSettings"], json!([{"key": "heartbeat", "found": "60"}]));
     assert_eq!((&status["queues"], &status["impaired"]["queues"]), (&json!(3), &json!([])));
+}
+
+/// Leaves the queues as full as they were.
+fn messages(caller: &Caller<'_>) {
+    caller.client().send("quorum", Kind::Quorum, 1);
+    let found = caller.call(Function::FindQueues, json!({"names": ["quorum"]}));
+    assert_eq!(found["queues"][0]["depth"]["ready"], 6);
+
+    let [quorum, classic] = ["quorum", "Grüße 中"].map(|name| json!({"vhost": "/", "name": name}));
+    for (queue, other) in [(&quorum, &classic), (&classic, &quorum), (&quorum, &classic)] {
+        let input = json!({"queue": queue, "to": other["name"], "limit": 1, "bodyBytes": 0});
+        assert_eq!(
+            caller.call(Function::PeekMessages, input.clone())[0]["routingKey"],
+            queue["name"]
+        );
+        assert_eq!(caller.call(Function::MoveMessages, input)["moved"], 1);
+    }
+
+    assert_eq!(caller.call(Function::PurgeQueue, json!({"queue": classic}))["purged"], 3);
+    caller.client().send("Grüße 中", Kind::Classic, 2);
 }
 
 fn definitions(caller: &Caller<'_>) {

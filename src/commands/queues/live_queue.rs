@@ -1,0 +1,95 @@
+//! Reads the queues whose messages a command reads or changes.
+
+use anyhow::Result;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use super::selection::{QueueName, select};
+use crate::commands::deploy::preconditions::require_ready_pod;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::profile::Release;
+use crate::rabbitmq::broker::{self, Function};
+use crate::rabbitmq::messages::{Depth, QueueFacts, QueueSearch};
+use crate::rabbitmq::pod_of;
+use crate::release::observe::require_permissions;
+use crate::release::state::{ClusterState, PodState};
+use crate::system::process::CommandSpec;
+use crate::system::secret::SecretStore;
+use crate::text::mqctl;
+
+/// A classic queue or a quorum queue that answers.
+pub(super) struct LiveQueue {
+    pub(super) name: QueueName,
+    pub(super) facts: QueueFacts,
+    pub(super) depth: Depth,
+    /// The pod of its leader, from which messages need not cross the network.
+    pub(super) pod: String,
+}
+
+pub(super) struct Candidates<'a> {
+    release: &'a Release,
+    state: &'a ClusterState,
+    asked_pod: &'a str,
+    search: QueueSearch,
+}
+
+impl<'a> Candidates<'a> {
+    /// Reads the queues that have one of these names.
+    pub(super) fn fetch(
+        context: &Context,
+        release: &'a Release,
+        state: &'a ClusterState,
+        names: &[&str],
+    ) -> Result<Self> {
+        require_permissions(state, &release.target)?;
+
+        // With the probes of some charts, no pod is ready during the alarm that a purge would end.
+        let running = state.pods.iter().find(|pod| matches!(pod.state, PodState::Booting(_)));
+        let pod =
+            require_ready_pod(&release.profile, state).or_else(|error| running.ok_or(error))?;
+
+        let call = Function::FindQueues.with(json!({"names": names}));
+        let search = ask(context, "find the queue", &call.on(&release.target, &pod.name))?;
+        Ok(Self { release, state, asked_pod: &pod.name, search })
+    }
+
+    pub(super) fn select(&self, name: &str, vhost: Option<&str>) -> Result<LiveQueue, Failure> {
+        let QueueSearch { queues, names } = &self.search;
+        let names = names.iter().map(|(vhost, name)| (vhost.as_str(), name.as_str()));
+        let name = select(names, name, vhost)?;
+
+        let silent = || {
+            Failure::new(ErrorKind::Unreachable, format!("queue {name} does not answer"))
+                .hint(mqctl!["doctor", self.release.profile.name])
+        };
+        let facts =
+            queues.iter().find(|queue| queue.vhost == name.vhost && queue.name == name.name);
+        let facts = facts.ok_or_else(silent)?.clone();
+        if !matches!(facts.kind.as_str(), "classic" | "quorum") {
+            let kind = if facts.kind == "stream" { "a stream" } else { "of a special type" };
+            let message = format!("{name} is {kind}; this command needs a classic or quorum queue");
+            return Err(Failure::new(ErrorKind::Usage, message));
+        }
+        let depth = facts.depth.ok_or_else(silent)?;
+
+        let pod = facts.leader.as_deref().map(pod_of);
+        let pod = pod.filter(|leader| self.state.pods.iter().any(|pod| pod.name == *leader));
+        Ok(LiveQueue { name, facts, depth, pod: pod.unwrap_or_else(|| self.asked_pod.to_owned()) })
+    }
+}
+
+/// Runs the call of a broker, and parses its result. An error begins with `operation`.
+pub(super) fn ask<T: DeserializeOwned>(
+    context: &Context,
+    operation: &str,
+    call: &CommandSpec,
+) -> Result<T> {
+    let reply = context.tools.run(call, &SecretStore::default())?;
+    if !reply.success() {
+        context.stop_if_interrupted()?;
+        return Err(broker::failure(operation, &reply).into());
+    }
+    broker::read(&reply)
+        .map_err(|reason| Failure::new(ErrorKind::Failed, format!("{operation}: {reason}")).into())
+}

@@ -1,0 +1,40 @@
+//! `mqctl queues peek | move | purge`
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+
+mod live_queue;
+mod move_messages;
+mod peek;
+mod purge;
+mod selection;
+
+/// Look into queues, and move or delete their messages
+///
+/// These commands need no profile, no open port and no plugin.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl queues peek prodmq orders.dead                 show the first messages
+  mqctl queues move prodmq orders.dead --to-origin     send dead letters back")]
+pub struct QueuesArgs {
+    #[command(subcommand)]
+    pub command: QueuesCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum QueuesCommand {
+    Peek(peek::PeekArgs),
+    Move(move_messages::MoveArgs),
+    Purge(purge::PurgeArgs),
+}
+
+pub(crate) fn run(args: &QueuesArgs, context: &Context) -> Result<ExitCode> {
+    match &args.command {
+        QueuesCommand::Peek(args) => peek::run(args, context),
+        QueuesCommand::Move(args) => move_messages::run(args, context),
+        QueuesCommand::Purge(args) => purge::run(args, context),
+    }
+}

@@ -1,0 +1,166 @@
+//! `mqctl queues move NAME QUEUE --to QUEUE | --to-origin`
+
+use anyhow::Result;
+use clap::{ArgGroup, Args, value_parser};
+
+use super::live_queue::{Candidates, LiveQueue};
+use super::selection::{QueueArgs, require_name};
+use crate::context::Context;
+use crate::engine::{Impact, Plan, Step, lease};
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::profile::Release;
+use crate::release::discovery;
+use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::permissions::IMPORT_PERMISSIONS;
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use crate::system::units::count;
+use task::MoveMessages;
+
+mod task;
+
+/// Move messages to another queue, or dead letters back to their origin
+///
+/// The messages keep their bodies, properties and order. A message leaves its queue only after the
+/// target has confirmed it. mqctl stops before a target exceeds its length limit. After an
+/// interruption, run the command again to move the rest.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("destination").required(true))]
+#[command(mut_args = require_name)]
+#[command(after_help = "Examples:
+  mqctl queues move prodmq orders.dead --to-origin               send dead letters back
+  mqctl queues move prodmq orders.dead --to orders --limit 1     move the first message")]
+pub struct MoveArgs {
+    #[command(flatten)]
+    pub queue: QueueArgs,
+    /// Move the messages to this queue of the same virtual host
+    #[arg(long, value_name = "QUEUE", group = "destination")]
+    pub to: Option<String>,
+    /// Move each dead letter to the queue that it last came from
+    #[arg(long, group = "destination")]
+    pub to_origin: bool,
+    /// Move at most this many messages (default: all that are ready now)
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..))]
+    pub limit: Option<u64>,
+}
+
+pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
+    let QueueArgs { name, queue, vhost } = &args.queue;
+    if args.to.as_ref() == Some(queue) {
+        let message = "`--to` names the queue that has the messages";
+        return Err(Failure::before_changes(ErrorKind::Usage, message).into());
+    }
+
+    let release = discovery::load(context, name.as_deref())?;
+    context.require_tools_for(&release.target)?;
+    let query = StateQuery::new(&release, &IMPORT_PERMISSIONS);
+    let state = lease::fetch_when_free(context, &query, fetch_state)?;
+
+    let names: Vec<&str> = std::iter::once(queue.as_str()).chain(args.to.as_deref()).collect();
+    let prepare = || {
+        let candidates = Candidates::fetch(context, &release, &state, &names)?;
+        let source = candidates.select(queue, vhost.as_deref())?;
+        let target = args.to.as_ref().map(|to| candidates.select(to, Some(&source.name.vhost)));
+        plan(&release, &state, &source, target.transpose()?.as_ref(), args.limit)
+    };
+    context.run_renewable_plan(&prepare()?, &mut SecretStore::default(), Some(&prepare))
+}
+
+/// Without a `target`, each message goes to its origin.
+fn plan(
+    release: &Release,
+    state: &ClusterState,
+    source: &LiveQueue,
+    target: Option<&LiveQueue>,
+    limit: Option<u64>,
+) -> Result<Plan> {
+    // Without a fixed number, dead letters that fail again would keep the move going forever.
+    let total = source.depth.ready.min(limit.unwrap_or(u64::MAX));
+    let mut steps = Vec::new();
+    if total > 0 {
+        steps.push(step(&release.profile.name, source, target, total)?);
+    }
+
+    Ok(Plan {
+        summary: format!("move {}", count(total, "message")),
+        no_change_message: format!("{} has no ready messages", source.name).into(),
+        ..Plan::new("queues move", release, state, steps)
+    })
+}
+
+fn step(profile: &str, source: &LiveQueue, target: Option<&LiveQueue>, total: u64) -> Result<Step> {
+    let to = target.map_or("the queues of origin".to_owned(), |target| target.name.to_string());
+    let mut effects =
+        vec![format!("moves {} from {} to {to}", count(total, "message"), source.name)];
+    if source.depth.consumers > 0 {
+        effects.push("the consumers of the queue keep their messages, and may get more".to_owned());
+    }
+
+    let mut impact = Impact::Modifying;
+    if let Some(target) = target {
+        require_room(profile, source, target, total)?;
+        if target.facts.max_length.or(target.facts.max_bytes).is_some() {
+            effects
+                .push(format!("{to} has a length limit, which its publishers will reach sooner"));
+        }
+        if let Some(risk) = risk_of_loss(target) {
+            impact = Impact::Destructive;
+            effects.push(risk);
+        }
+    }
+
+    let task = MoveMessages {
+        profile: profile.to_owned(),
+        pod: source.pod.clone(),
+        source: source.name.clone(),
+        to: target.map(|target| target.name.name.clone()),
+        total,
+    };
+    Ok(Step::new(impact, "move the messages", "each leaves once its target has confirmed it")
+        .effects(effects)
+        .action(task)
+        .done("messages moved"))
+}
+
+fn risk_of_loss(LiveQueue { name, facts, .. }: &LiveQueue) -> Option<String> {
+    if let Some(ttl) = facts.message_ttl {
+        return Some(format!("messages in {name} expire after {ttl} ms"));
+    }
+    facts.is_temporary.then(|| format!("{name} is temporary, and its messages end with it"))
+}
+
+/// The broker repeats this check for each message, with its exact size.
+fn require_room(
+    profile: &str,
+    source: &LiveQueue,
+    target: &LiveQueue,
+    total: u64,
+) -> Result<(), Failure> {
+    let LiveQueue { name, facts, depth, .. } = target;
+    let refusal = |room: String, needed: String, setting: &str| {
+        let message =
+            format!("{name} has room for {room}, not for {needed}, under its `{setting}`");
+        Failure::before_changes(ErrorKind::Failed, message)
+    };
+
+    if let Some(room) = facts.max_length.map(|max| max.saturating_sub(depth.length))
+        && room < total
+    {
+        let failure = refusal(count(room, "message"), total.to_string(), "max-length");
+        if room == 0 {
+            return Err(failure.hint(task::MAKE_ROOM));
+        }
+        let (to, limit) = (format!("--to={}", name.name), format!("--limit={room}"));
+        return Err(failure.hint(source.name.command("move", profile, &[&to, &limit])));
+    }
+
+    if let Some(room) = facts.max_bytes.map(|max| max.saturating_sub(depth.bytes))
+        && total == source.depth.ready
+        && room < source.depth.bytes
+    {
+        let needed = source.depth.bytes.to_string();
+        return Err(refusal(count(room, "byte"), needed, "max-length-bytes").hint(task::MAKE_ROOM));
+    }
+    Ok(())
+}

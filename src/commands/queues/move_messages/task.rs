@@ -1,0 +1,127 @@
+//! Moves messages in calls of a few seconds each, because a call goes on if mqctl is killed.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use serde_json::{Value, json};
+
+use crate::chart::ResourceNames;
+use crate::commands::queues::live_queue::ask;
+use crate::commands::queues::selection::QueueName;
+use crate::engine::Task;
+use crate::engine::execution::Execution;
+use crate::engine::report::Finding;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::messages::{Cause, MoveResult, Obstacle};
+use crate::system::units::count;
+use crate::text::printable::one_line;
+use crate::text::{Text, mqctl};
+
+pub(super) const MAKE_ROOM: &str = "raise the limit, or wait until consumers have made room";
+
+/// Longer than all the waits of one call together.
+const CALL_LIMIT: Duration = Duration::from_secs(180);
+
+#[derive(Debug)]
+pub(super) struct MoveMessages {
+    pub(super) profile: String,
+    pub(super) pod: String,
+    pub(super) source: QueueName,
+    /// `None` for the origin of each message.
+    pub(super) to: Option<String>,
+    pub(super) total: u64,
+}
+
+impl Task for MoveMessages {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.op(target, self.total)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let mut moved = 0;
+        loop {
+            let result = self
+                .move_some(run, self.total - moved)
+                .with_context(|| format!("stopped after at least {}", self.share(moved)))?;
+            moved += result.moved;
+            let left = result.left.map(|depth| depth.ready);
+            run.report.set(MoveCount { moved, left });
+
+            if let Some(obstacle) = result.obstacle {
+                return Err(self.failure(&obstacle, moved).into());
+            }
+            if moved >= self.total || left == Some(0) {
+                return Ok(());
+            }
+            run.progress.message(&format!("moved {}", self.share(moved)));
+        }
+    }
+}
+
+impl MoveMessages {
+    fn op(&self, target: &Target, limit: u64) -> Op {
+        let input = json!({"queue": self.source, "to": self.to, "limit": limit});
+        Function::MoveMessages.with(input).within(CALL_LIMIT).op(target, &self.pod)
+    }
+
+    fn move_some(&self, run: &Execution<'_>, limit: u64) -> Result<MoveResult> {
+        run.context.stop_if_interrupted()?;
+        run.lock.require_held(run)?;
+        ask(run.context, "move", self.op(&run.plan.target, limit).command())
+    }
+
+    fn share(&self, moved: u64) -> String {
+        format!("{moved} of {}", count(self.total, "message"))
+    }
+
+    fn failure(&self, obstacle: &Obstacle, moved: u64) -> Failure {
+        let queue = format!("`{}`", one_line(&obstacle.queue));
+        let reason = match obstacle.cause {
+            Cause::Alarm => "a memory or disk alarm blocks all publishers".to_owned(),
+            Cause::Silent => format!("{queue} does not answer"),
+            Cause::Withheld => format!("{queue} delivers only to its other consumers"),
+            Cause::NoOrigin => "the next message is no dead letter of another queue".to_owned(),
+            Cause::Missing => format!("the target of the next message, {queue}, does not exist"),
+            Cause::Unsupported => format!("{queue} is neither a classic nor a quorum queue"),
+            Cause::Full => format!("{queue} has reached its length limit"),
+            Cause::Unconfirmed => format!("{queue} has not confirmed all messages"),
+        };
+
+        let hint: Text = match obstacle.cause {
+            Cause::Alarm | Cause::Silent | Cause::Unconfirmed => {
+                mqctl!["doctor", self.profile].into()
+            }
+            Cause::Withheld => "stop these consumers first".into(),
+            Cause::Full => MAKE_ROOM.into(),
+            Cause::NoOrigin | Cause::Missing | Cause::Unsupported => self
+                .source
+                .command("move", &self.profile, &["--to=QUEUE", "--limit=1"])
+                .comment("sets that message aside"),
+        };
+
+        let kind = if moved == 0 { ErrorKind::Failed } else { ErrorKind::PartialFailure };
+        let share = self.share(moved);
+        let message = format!("{reason}; moved {share}, and the rest is still in {}", self.source);
+        Failure::new(kind, message).hint(hint)
+    }
+}
+
+struct MoveCount {
+    moved: u64,
+    /// The ready messages of the source. `None` if it did not answer.
+    left: Option<u64>,
+}
+
+impl Finding for MoveCount {
+    fn to_json(&self) -> Option<(&'static str, Value)> {
+        Some(("messages", json!({"moved": self.moved, "left": self.left})))
+    }
+
+    fn result_line(&self) -> Option<String> {
+        let left = self.left.map(|left| format!("; {left} left")).unwrap_or_default();
+        Some(format!("moved {}{left}", count(self.moved, "message")))
+    }
+}

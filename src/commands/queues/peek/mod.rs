@@ -1,0 +1,93 @@
+//! `mqctl queues peek [NAME] QUEUE`
+
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::{Args, value_parser};
+use serde_json::json;
+
+use super::live_queue::{Candidates, LiveQueue, ask};
+use super::selection::QueueArgs;
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::rabbitmq::broker::Function;
+use crate::release::discovery;
+use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::permissions::IMPORT_PERMISSIONS;
+use crate::system::units::count;
+use crate::ui::{output, prompt};
+use page::Sample;
+
+mod page;
+
+/// The bytes of all bodies together. The broker holds several copies of its answer in memory.
+const ALL_BODIES: u64 = 4 << 20;
+
+/// Show the first messages of a queue, and leave them in it
+///
+/// Groups dead letters by reason and origin. No message is deleted or reordered, and no delivery
+/// limit is touched. A classic queue marks the messages as redelivered: mqctl says so first, and
+/// asks at a terminal. With --dry-run, it reads no message of a classic queue.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  mqctl queues peek prodmq orders.dead                      list the first messages
+  mqctl queues peek prodmq orders.dead --limit 1 --full     show all of the first one")]
+pub struct PeekArgs {
+    #[command(flatten)]
+    pub queue: QueueArgs,
+    /// Read at most this many messages, up to 1000
+    #[arg(long, value_name = "COUNT", default_value_t = 25)]
+    #[arg(value_parser = value_parser!(u64).range(1..=1000))]
+    pub limit: u64,
+    /// Print properties, headers and bodies, up to 4Mi of bodies in all
+    #[arg(long)]
+    pub full: bool,
+}
+
+pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
+    let QueueArgs { name, queue, vhost } = &args.queue;
+    let release = discovery::load(context, name.as_deref())?;
+    context.require_tools_for(&release.target)?;
+
+    let state = fetch_state(&context.tools, &StateQuery::new(&release, &IMPORT_PERMISSIONS))?;
+    let candidates = Candidates::fetch(context, &release, &state, &[queue])?;
+    let queue = candidates.select(queue, vhost.as_deref())?;
+
+    let limit = args.limit.min(queue.depth.ready);
+    let mut messages = Vec::new();
+    if limit > 0 && may_read(context, &queue, limit)? {
+        let bytes = if args.full || context.json() { ALL_BODIES / limit } else { page::EXCERPT };
+        let input = json!({"queue": queue.name, "limit": limit, "bodyBytes": bytes});
+        let call = Function::PeekMessages.with(input).within(Duration::from_secs(120));
+        messages = ask(context, "read the messages", &call.on(&release.target, &queue.pod))?;
+    }
+
+    let sample = Sample { release: &release, queue, messages };
+    if context.json() {
+        output::print_json(&sample.to_json());
+    } else {
+        output::print_result(sample.page(args.full));
+    }
+    Ok(ExitCode::Success)
+}
+
+/// Tells the user what the read will change.
+fn may_read(context: &Context, queue: &LiveQueue, limit: u64) -> Result<bool> {
+    if queue.facts.kind != "classic" {
+        return Ok(true);
+    }
+
+    output::print_status_always(format!(
+        "{} is a classic queue: a peek holds {} for a moment, and sets the redelivered flag",
+        queue.name,
+        count(limit, "message")
+    ));
+    if context.globals.dry_run {
+        return Ok(false);
+    }
+    if context.may_ask() && !prompt::agrees("Continue? [y/N]")? {
+        return Err(Failure::new(ErrorKind::Declined, "nothing was changed").into());
+    }
+    Ok(true)
+}

@@ -1,0 +1,180 @@
+//! Prints messages. Publishers choose every byte of them, so all of it is escaped.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::commands::queues::live_queue::LiveQueue;
+use crate::profile::Release;
+use crate::rabbitmq::messages::Message;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::count;
+use crate::text::printable::escaped;
+use crate::text::text;
+use crate::ui::page::{Page, Table};
+
+/// The bytes of a body that the table shows.
+pub(super) const EXCERPT: u64 = 40;
+
+/// The first messages of a queue.
+pub(super) struct Sample<'a> {
+    pub(super) release: &'a Release,
+    pub(super) queue: LiveQueue,
+    pub(super) messages: Vec<Message>,
+}
+
+#[derive(Serialize)]
+struct DeadLetters<'a> {
+    reason: &'a str,
+    queue: &'a str,
+    count: usize,
+}
+
+impl Sample<'_> {
+    pub(super) fn to_json(&self) -> Value {
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Messages",
+            "target": self.release.target,
+            "queue": self.queue.name,
+            "ready": self.queue.depth.ready,
+            "unacked": self.queue.depth.unacked,
+            "deadLetters": self.dead_letters(),
+            "messages": self.messages.iter().map(message_json).collect::<Value>(),
+        })
+    }
+
+    pub(super) fn page(&self, is_full: bool) -> Page {
+        let mut page = Page::new();
+        page.line(self.headline());
+        if self.messages.is_empty() {
+            return page;
+        }
+
+        let groups = self.dead_letters();
+        let dead: usize = groups.iter().map(|group| group.count).sum();
+        if dead > 0 {
+            let describe = |group: &DeadLetters<'_>| {
+                escaped(&format!("{} {} in `{}`", group.count, group.reason, group.queue))
+            };
+            let groups: Vec<String> = groups.iter().map(describe).collect();
+            page.blank();
+            page.line(format!("  {}: {}", count(dead, "dead letter"), groups.join(", ")));
+        }
+
+        if is_full {
+            for (number, message) in (1..).zip(&self.messages) {
+                page.blank();
+                page.line(format!("  message {number}"));
+                page.table(details(message).indent(4));
+            }
+        } else {
+            page.blank();
+            page.table(self.table(dead > 0).indent(2));
+        }
+
+        if dead == self.messages.len() {
+            let back =
+                self.queue.name.command("move", &self.release.profile.name, &["--to-origin"]);
+            page.blank();
+            page.line(text!["send them back: ", back]);
+        }
+        page
+    }
+
+    fn headline(&self) -> String {
+        let LiveQueue { name, depth, .. } = &self.queue;
+        let mut counts = count(depth.ready, "ready message");
+        if (self.messages.len() as u64) < depth.ready {
+            counts = format!("the first {} of {counts}", self.messages.len());
+        }
+        if depth.unacked > 0 {
+            counts += &format!("; consumers hold {} more", depth.unacked);
+        }
+        format!("{}     {name}: {counts}", self.release.target.headline())
+    }
+
+    /// The largest group comes first.
+    fn dead_letters(&self) -> Vec<DeadLetters<'_>> {
+        let mut counts = BTreeMap::new();
+        for death in self.messages.iter().filter_map(|message| message.death.as_ref()) {
+            *counts.entry((death.reason.as_str(), death.queue.as_str())).or_default() += 1;
+        }
+
+        let mut groups: Vec<_> = counts
+            .into_iter()
+            .map(|((reason, queue), count)| DeadLetters { reason, queue, count })
+            .collect();
+        groups.sort_by_key(|group| Reverse(group.count));
+        groups
+    }
+
+    fn table(&self, has_dead_letters: bool) -> Table {
+        let titles: &[&str] = if has_dead_letters {
+            &["#", "died", "reason", "from", "size", "body"]
+        } else {
+            &["#", "routing key", "size", "body"]
+        };
+        let mut rows = vec![titles.iter().map(ToString::to_string).collect()];
+
+        for (number, message) in (1..).zip(&self.messages) {
+            let mut row = vec![format!("{number}")];
+            match &message.death {
+                Some(death) => row.extend([
+                    Timestamp(death.time).to_string(),
+                    escaped(&death.reason),
+                    escaped(&death.queue),
+                ]),
+                None if has_dead_letters => row.extend(["-"; 3].map(str::to_owned)),
+                None => row.push(escaped(&message.routing_key)),
+            }
+            row.extend([format!("{}B", message.size), body_line(message)]);
+            rows.push(row);
+        }
+        Table::new(rows)
+    }
+}
+
+fn details(message: &Message) -> Table {
+    let mut fields = vec![
+        ("exchange".to_owned(), json!(message.exchange)),
+        ("routing key".to_owned(), json!(message.routing_key)),
+    ];
+    fields.extend(message.properties.clone());
+    for (name, value) in &message.headers {
+        fields.push((format!("header {name}"), value.clone()));
+    }
+
+    let rows = fields.iter().map(|(name, value)| [escaped(name), escaped(&value.to_string())]);
+    Table::new(rows.chain([
+        ["size".to_owned(), format!("{}B", message.size)],
+        ["body".to_owned(), body_line(message)],
+    ]))
+}
+
+/// Bytes that are not UTF-8 appear as `\xff`.
+fn body_line(message: &Message) -> String {
+    let body = message.body();
+    let mut line = String::new();
+    for chunk in body.utf8_chunks() {
+        line += &format!("{}{}", escaped(chunk.valid()), chunk.invalid().escape_ascii());
+    }
+
+    if (body.len() as u64) < message.size {
+        line.push('…');
+    }
+    line
+}
+
+fn message_json(message: &Message) -> Value {
+    let body = message.body();
+    let mut json = json!(message);
+    json["truncated"] = json!((body.len() as u64) < message.size);
+    json["body"] = json!(String::from_utf8(body).ok());
+    if let Some(death) = &message.death {
+        json["death"]["time"] = json!(Timestamp(death.time));
+    }
+    json
+}

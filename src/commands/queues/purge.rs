@@ -1,0 +1,102 @@
+//! `mqctl queues purge NAME QUEUE`
+
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::live_queue::{Candidates, LiveQueue, ask};
+use super::selection::{QueueArgs, require_name};
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::engine::execution::Execution;
+use crate::engine::report::Finding;
+use crate::engine::{Plan, Step, Task, lease};
+use crate::error::exit_code::ExitCode;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::profile::Release;
+use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::messages::PurgeResult;
+use crate::release::discovery;
+use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::permissions::IMPORT_PERMISSIONS;
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use crate::system::units::count;
+
+/// Delete all ready messages of a queue
+///
+/// The queue, its bindings and its unacknowledged messages stay. The deleted messages do not become
+/// dead letters. You must confirm with the name of the release.
+#[derive(Debug, Args)]
+#[command(mut_args = require_name)]
+#[command(after_help = "Example:
+  mqctl queues purge prodmq orders.dead     show the plan and ask")]
+pub struct PurgeArgs {
+    #[command(flatten)]
+    pub queue: QueueArgs,
+}
+
+pub(super) fn run(args: &PurgeArgs, context: &Context) -> Result<ExitCode> {
+    let QueueArgs { name, queue, vhost } = &args.queue;
+    let release = discovery::load(context, name.as_deref())?;
+    context.require_tools_for(&release.target)?;
+
+    let query = StateQuery::new(&release, &IMPORT_PERMISSIONS);
+    let state = lease::fetch_when_free(context, &query, fetch_state)?;
+    let candidates = Candidates::fetch(context, &release, &state, &[queue])?;
+    let queue = candidates.select(queue, vhost.as_deref())?;
+
+    context.run_plan(&plan(&release, &state, &queue), &mut SecretStore::default())
+}
+
+fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {
+    let LiveQueue { name, depth, pod, .. } = queue;
+    let ready = count(depth.ready, "ready message");
+    let mut effects = vec![format!("deletes {ready} of {name}, and any that arrive until then")];
+    if depth.unacked > 0 {
+        effects.push(format!("keeps {}", count(depth.unacked, "unacknowledged message")));
+    }
+
+    let call = Function::PurgeQueue.with(json!({"queue": name})).within(Duration::from_secs(300));
+    let step = Step::destroys("purge the queue", "")
+        .effects(effects)
+        .action(Purge(call.op(&release.target, pod)))
+        .done("queue purged");
+    let steps = if depth.ready == 0 { Vec::new() } else { vec![step] };
+
+    Plan {
+        summary: format!("purge {name}"),
+        no_change_message: format!("{name} has no ready messages").into(),
+        ..Plan::new("queues purge", release, state, steps)
+    }
+}
+
+#[derive(Debug)]
+struct Purge(Op);
+
+impl Task for Purge {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.0.clone()]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let result: PurgeResult = ask(run.context, "purge", self.0.command())?;
+        run.report.set(result);
+        Ok(())
+    }
+}
+
+impl Finding for PurgeResult {
+    fn to_json(&self) -> Option<(&'static str, Value)> {
+        let left = self.left.map(|depth| depth.ready);
+        Some(("messages", json!({"purged": self.purged, "left": left})))
+    }
+
+    fn result_line(&self) -> Option<String> {
+        let left = self.left.map(|depth| format!("; {} left", depth.ready)).unwrap_or_default();
+        Some(format!("deleted {}{left}", count(self.purged, "message")))
+    }
+}

@@ -1,0 +1,102 @@
+%% Counts, reads and deletes the messages of one queue.
+-module(mqctl_messages).
+
+-export([find/1, peek/1, purge/1, lookup/1, depth/1, setting/2]).
+
+-type queue() :: tuple().
+
+
+%% Describes the queues that have one of these names, in any virtual host. The names of all queues are for suggestions.
+-spec find(map()) -> map().
+find(#{<<"names">> := Names}) ->
+    Wanted = [ mqctl_text:to_bytes(Name) || Name <- Names ],
+    Queues = mqctl_queues:all(),
+    Found = [ Queue || Queue <- Queues, lists:member(element(4, amqqueue:get_name(Queue)), Wanted) ],
+
+    Known =
+        case Names -- [ lists:last(mqctl_queues:names(Queue)) || Queue <- Found ] of
+            [] -> Found;
+            _Missing -> Queues
+        end,
+    #{queues => [ describe(Queue) || Queue <- Found ], names => [ mqctl_queues:names(Queue) || Queue <- Known ]}.
+
+
+describe(Queue) ->
+    [Vhost, Name] = mqctl_queues:names(Queue),
+    #{
+      vhost => Vhost,
+      name => Name,
+      type => mqctl_queues:type(Queue),
+      leader => mqctl_errors:or_null(fun() -> amqqueue:qnode(Queue) end),
+      isTemporary => is_temporary(Queue),
+      maxLength => setting(Queue, <<"max-length">>),
+      maxBytes => setting(Queue, <<"max-length-bytes">>),
+      messageTtl => setting(Queue, <<"message-ttl">>),
+      depth => depth(Queue)
+     }.
+
+
+is_temporary(Queue) ->
+    amqqueue:get_exclusive_owner(Queue) =/= none orelse amqqueue:is_auto_delete(Queue) orelse
+    not amqqueue:is_durable(Queue) orelse setting(Queue, <<"expires">>) =/= null.
+
+
+%% The lowest value among the argument and the policies.
+-spec setting(queue(), binary()) -> integer() | null.
+setting(Queue, Key) ->
+    Arguments = [ Value || {<<"x-", Name/binary>>, _, Value} <- amqqueue:get_arguments(Queue), Name =:= Key ],
+    hd(lists:sort([ Value || Value <- [rabbit_policy:get(Key, Queue) | Arguments], is_integer(Value) ]) ++ [null]).
+
+
+%% The counts of the queue, and the `length` and `bytes` to which its limits apply. Returns `null` if it does not answer.
+-spec depth(queue()) -> map() | null.
+depth(Queue) ->
+    mqctl_errors:or_null(fun() -> depth(mqctl_queues:type(Queue), Queue) end).
+
+
+depth(classic, Queue) ->
+    #{ready := Ready} = Counts = mqctl_queues:counts(Queue),
+    [{_, Bytes}] = rabbit_amqqueue:info(Queue, [message_bytes_ready]),
+    Counts#{length => Ready, bytes => Bytes};
+depth(quorum, Queue) ->
+    #{ready := Ready} = Counts = mqctl_queues:counts(Queue),
+    {ok, {_, Overview}, _} = ra:local_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
+    Counts#{length => Ready + maps:get(num_delayed_messages, Overview, 0), bytes => maps:get(enqueue_message_bytes, Overview)}.
+
+
+-spec lookup(map()) -> queue().
+lookup(#{<<"vhost">> := Vhost, <<"name">> := Name}) ->
+    case rabbit_amqqueue:lookup(rabbit_misc:r(mqctl_text:to_bytes(Vhost), queue, mqctl_text:to_bytes(Name))) of
+        {ok, Queue} -> Queue;
+        _ -> mqctl_errors:fail("the queue no longer exists")
+    end.
+
+
+%% Returns the first ready messages. It reads one at a time, because each can have many megabytes.
+-spec peek(map()) -> [map()].
+peek(#{<<"queue">> := Names, <<"limit">> := Limit, <<"bodyBytes">> := Bytes}) ->
+    Queue = lookup(Names),
+    mqctl_queue_client:run(fun(Client) -> peek(mqctl_queues:type(Queue), Queue, lists:seq(1, Limit), Bytes, Client) end).
+
+
+peek(quorum, Queue, Positions, Bytes, _Client) ->
+    [ mqctl_message:describe(Message, Bytes) || Position <- Positions, Message <- mqctl_queue_client:read_at(Queue, [Position]) ];
+%% A classic queue shows a message only by delivering it. It has no delivery limit, and puts a returned message in its old place.
+peek(classic, Queue, Positions, Bytes, Client) ->
+    Read = fun(_Position, Before) ->
+                   {Taken, After} = mqctl_queue_client:take(Queue, 1, Before),
+                   {[ {Id, mqctl_message:describe(Message, Bytes)} || {Id, Message} <- Taken ], After}
+           end,
+    {Found, Holding} = lists:mapfoldl(Read, Client, Positions),
+
+    {Ids, Messages} = lists:unzip(lists:append(Found)),
+    mqctl_queue_client:settle(Queue, requeue, Ids, Holding),
+    Messages.
+
+
+%% Deletes the ready messages.
+-spec purge(map()) -> map().
+purge(#{<<"queue">> := Names}) ->
+    Queue = lookup(Names),
+    {ok, Count} = rabbit_amqqueue:purge(Queue),
+    #{purged => Count, left => depth(Queue)}.

@@ -1,0 +1,105 @@
+//! The answers of `mqctl_messages` and `mqctl_move`.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct QueueSearch {
+    /// The queues with one of the requested names.
+    pub(crate) queues: Vec<QueueFacts>,
+    /// Their virtual hosts and names, or those of all queues if a name was not found.
+    pub(crate) names: Vec<(String, String)>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct QueueFacts {
+    pub(crate) vhost: String,
+    pub(crate) name: String,
+    /// `classic`, `quorum`, `stream` or `other`.
+    #[serde(rename = "type")]
+    pub(crate) kind: String,
+    pub(crate) leader: Option<String>,
+    /// RabbitMQ deletes the queue by itself: it is exclusive, auto-delete, transient or expires.
+    pub(crate) is_temporary: bool,
+    pub(crate) max_length: Option<u64>,
+    pub(crate) max_bytes: Option<u64>,
+    /// Milliseconds.
+    pub(crate) message_ttl: Option<u64>,
+    /// `None` if the queue does not answer.
+    pub(crate) depth: Option<Depth>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(crate) struct Depth {
+    pub(crate) ready: u64,
+    pub(crate) unacked: u64,
+    pub(crate) consumers: u64,
+    /// The messages that count against `max-length`.
+    pub(crate) length: u64,
+    pub(crate) bytes: u64,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Message {
+    pub(crate) exchange: Option<String>,
+    pub(crate) routing_key: String,
+    pub(crate) properties: Map<String, Value>,
+    pub(crate) headers: Map<String, Value>,
+    pub(crate) death: Option<Death>,
+    /// The bytes of the whole body.
+    pub(crate) size: u64,
+    body_base64: String,
+}
+
+impl Message {
+    /// Returns as much of the body as was read.
+    pub(crate) fn body(&self) -> Vec<u8> {
+        STANDARD.decode(&self.body_base64).unwrap_or_default()
+    }
+}
+
+/// Where and why a message last became a dead letter.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Death {
+    pub(crate) queue: String,
+    pub(crate) reason: String,
+    /// Seconds since 1970.
+    pub(crate) time: i64,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct PurgeResult {
+    pub(crate) purged: u64,
+    pub(crate) left: Option<Depth>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct MoveResult {
+    pub(crate) moved: u64,
+    pub(crate) obstacle: Option<Obstacle>,
+    pub(crate) left: Option<Depth>,
+}
+
+/// Why the next message cannot move, with the name of the queue that is concerned.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Obstacle {
+    pub(crate) cause: Cause,
+    pub(crate) queue: String,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Cause {
+    Alarm,
+    Silent,
+    Withheld,
+    NoOrigin,
+    Missing,
+    Unsupported,
+    Full,
+    Unconfirmed,
+}
