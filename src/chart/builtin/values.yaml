@@ -170,14 +170,17 @@ serviceMonitor:
   enabled: false
   labels: {}
   interval: 30s
+  queues: true
 podMonitor:
   enabled: false
   labels: {}
   interval: 30s
+  queues: true
 prometheusRule:
   enabled: false
   labels: {}
   disabled: []
+  ignoredQueues: ""
   extraRules: []
 
 # A ConfigMap for Grafana's dashboard sidecar.

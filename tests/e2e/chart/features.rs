@@ -1,4 +1,4 @@
-//! The built-in chart with real MQTT and stream clients, with Prometheus, and with Helm alone.
+//! The built-in chart with real MQTT and stream clients, and with Helm alone.
 
 use std::process::Command;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("MQTT and streams from outside, leaders move", protocols).long(),
-        Test::new("Helm alone, sidecars and metrics", helm_alone).long(),
+        Test::new("Helm alone, with sidecars", helm_alone).long(),
         Test::new("volumes keep their default queue type", queue_type).long(),
     ]
 }
@@ -114,7 +114,6 @@ fn helm_alone() {
     world.helm(&["test", NAME]).expect(1);
     let log = world.namespace.kubectl(&["logs", "mq-test"]);
     assert!(log.contains("login_refused") && !log.contains("horse"), "{log}");
-    assert_metrics(&world);
 
     // A broker that recovers or waits for peers is in this state too: the VM runs, and RabbitMQ
     // does not.
@@ -146,30 +145,6 @@ fn extended_values(world: &World) -> Value {
     })
 }
 
-/// Checks that all queries have data, and that a memory alarm raises its alerts and no others.
-fn assert_metrics(world: &World) {
-    let render = |key: &str, filter: &str| {
-        let helm = "helm template mq chart -n $NS --set replicas=1,credentials.existingSecret=a -s templates/monitoring.yaml";
-        let to_json = "kubectl patch --local -f - --type merge -p {} -o json";
-        shell(world, &format!("{helm} --set {key}.enabled=true | {to_json} | jq -r '{filter}'"))
-    };
-    world.namespace.shell("mq-0", "rabbitmqctl set_vm_memory_high_watermark 0.001");
-    let pod = world.namespace.object("pod", "mq-0");
-    let address = format!("{}:15692", pod["status"]["podIP"].as_str().expect("an address"));
-    let arguments = [
-        &address,
-        &world.namespace.0,
-        &render("prometheusRule", ".spec"),
-        &render("dashboard", ".data[]"),
-    ];
-    let alerts = World::run(client("metrics").args(arguments)).expect(0).stdout;
-    // Other tests write to the same disk.
-    assert_eq!(
-        alerts.replace("RabbitMQDiskFilling\n", ""),
-        "RabbitMQMemoryAlarm\nRabbitMQMemoryHigh\n"
-    );
-}
-
 /// Uses RabbitMQ 4.0.5, because it applies a new default to existing virtual hosts.
 fn queue_type() {
     let mut world = World::new("queue type", Helm::Four, MNESIA, 1);
@@ -193,7 +168,6 @@ fn queue_type() {
         .helm(&["upgrade", NAME, "chart", "--reuse-values", "--set", "initialQueueType=", "--wait"])
         .expect(0);
     assert_eq!(declare_untyped(&world, credentials.password()), "quorum");
-    assert_metrics(&world);
 }
 
 /// Declares a durable queue without a type, and returns the type that it has.
@@ -219,7 +193,7 @@ pub(crate) fn client(name: &str) -> Command {
 }
 
 /// Runs a script in the working folder, with the namespace in `$NS`.
-fn shell(world: &World, script: &str) -> String {
+pub(super) fn shell(world: &World, script: &str) -> String {
     let mut command = world.command("bash");
     command.args(["-o", "pipefail", "-c", script]).env("NS", &world.namespace.0);
     Running::start(&mut command).wait(LIMIT).expect(0).stdout

@@ -2,6 +2,7 @@
 
 pub(crate) mod features;
 mod ip_families;
+mod monitoring;
 mod promises;
 mod strict;
 mod strict_rules;
@@ -10,8 +11,15 @@ mod tls;
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [tls::tests(), promises::tests(), features::tests(), strict::tests(), ip_families::tests()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        tls::tests(),
+        promises::tests(),
+        features::tests(),
+        monitoring::tests(),
+        strict::tests(),
+        ip_families::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }

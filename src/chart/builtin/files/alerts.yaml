@@ -1,4 +1,5 @@
-# The alert rules. templates/monitoring.yaml replaces the words in capitals.
+# The alert rules. templates/monitoring.yaml replaces BROKERS, QUEUES and REPLICAS.
+# The label `code` names the finding of `mqctl doctor`.
 - alert: RabbitMQBrokerDown
   expr: (count(rabbitmq_identity_info{BROKERS}) or vector(0)) < REPLICAS
   for: 10m
@@ -42,5 +43,99 @@
 - alert: RabbitMQMessagesDropped
   expr: sum(increase(rabbitmq_global_messages_unroutable_dropped_total{BROKERS}[5m])) > 0
   for: 1m
-  labels: {severity: warning}
+  labels: {severity: warning, code: UNROUTABLE}
   annotations: {summary: "The brokers drop messages that match no binding."}
+
+# Queues. A stream counts all its messages as ready, but reports no ready bytes.
+# A queue that shrinks without a consumer is polled, or delays its messages.
+- alert: RabbitMQQueueWithoutConsumer
+  expr: |-
+    max by (vhost, queue) (
+      rabbitmq_detailed_queue_messages_ready{QUEUES} > 0
+      and rabbitmq_detailed_queue_messages_ready_bytes{QUEUES}
+      and rabbitmq_detailed_queue_consumers{QUEUES} == 0
+      and resets(rabbitmq_detailed_queue_messages_ready{QUEUES}[10m]) == 0
+    )
+  for: 15m
+  labels: {severity: warning, code: NO-CONSUMER}
+  annotations: {summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} has {{ $value }} messages and no consumer."}
+- alert: RabbitMQQueueGrowing
+  expr: |-
+    max by (vhost, queue) (
+      rabbitmq_detailed_queue_messages_ready{QUEUES} > 1000
+      and rabbitmq_detailed_queue_messages_ready_bytes{QUEUES}
+      and rabbitmq_detailed_queue_consumers{QUEUES} > 0
+      and min_over_time(rabbitmq_detailed_queue_messages_ready{QUEUES}[5m])
+        > max_over_time(rabbitmq_detailed_queue_messages_ready{QUEUES}[5m] offset 10m)
+    )
+  for: 15m
+  labels: {severity: warning, code: BACKLOG}
+  annotations: {summary: "The consumers of queue {{ $labels.queue }} in {{ $labels.vhost }} fall behind: {{ $value }} messages wait."}
+# The broker of the consumer counts the acknowledgements, not that of the queue.
+- alert: RabbitMQConsumerStuck
+  expr: |-
+    max by (vhost, queue) (rabbitmq_detailed_queue_messages_unacked{QUEUES}) > 0
+    and sum by (vhost, queue) (rate(rabbitmq_detailed_queue_messages_acked_total{QUEUES}[5m])) == 0
+  for: 15m
+  labels: {severity: warning, code: UNACKED}
+  annotations: {summary: "The consumers of queue {{ $labels.queue }} in {{ $labels.vhost }} hold {{ $value }} messages and acknowledge none."}
+
+# Messages.
+- alert: RabbitMQRedeliveryLoop
+  expr: |-
+    sum(rate(rabbitmq_global_messages_redelivered_total{BROKERS}[5m]))
+    > clamp_min(sum(rate(rabbitmq_global_messages_delivered_total{BROKERS}[5m])) / 10, 1)
+  for: 10m
+  labels: {severity: warning, code: REDELIVERY}
+  annotations: {summary: "More than a tenth of all deliveries are redeliveries. Run mqctl doctor."}
+- alert: RabbitMQMessagesDroppedAtLimit
+  expr: |-
+    sum(rate(rabbitmq_global_messages_dead_lettered_maxlen_total{BROKERS,dead_letter_strategy='disabled'}[5m])) > 0
+    or sum(rate(rabbitmq_global_messages_dead_lettered_delivery_limit_total{BROKERS,dead_letter_strategy='disabled'}[5m])) > 0
+  for: 1m
+  labels: {severity: warning, code: DROPPED}
+  annotations: {summary: "A queue without a dead letter exchange drops messages at its length or delivery limit. Run mqctl doctor."}
+- alert: RabbitMQManyDeadLetters
+  expr: |-
+    sum(rate(rabbitmq_global_messages_dead_lettered_rejected_total{BROKERS,dead_letter_strategy!='disabled'}[5m]))
+    > sum(rate(rabbitmq_global_messages_delivered_total{BROKERS}[5m])) / 10
+  for: 15m
+  labels: {severity: warning, code: DEAD-LETTERS}
+  annotations: {summary: "Consumers reject more than a tenth of all deliveries as dead letters. Run mqctl doctor."}
+
+# Clients.
+- alert: RabbitMQConnectionLeak
+  expr: sum(rabbitmq_connections{BROKERS}) > clamp_min(sum(rabbitmq_connections{BROKERS} offset 15m) + 20, 100)
+  for: 1h
+  labels: {severity: warning, code: LEAK}
+  annotations: {summary: "The number of connections has grown for an hour, to {{ $value }}. Run mqctl doctor."}
+- alert: RabbitMQChannelLeak
+  expr: sum(rabbitmq_channels{BROKERS}) > clamp_min(sum(rabbitmq_channels{BROKERS} offset 15m) + 100, 500)
+  for: 1h
+  labels: {severity: warning, code: LEAK}
+  annotations: {summary: "The number of channels has grown for an hour, to {{ $value }}. Run mqctl doctor."}
+# The counter of closed connections is of no use, because it includes those that never logged in.
+- alert: RabbitMQClientChurn
+  expr: |-
+    sum(rate(rabbitmq_connections_opened_total{BROKERS}[5m])) > 2
+    or sum(rate(rabbitmq_channels_opened_total{BROKERS}[5m])) > 20
+  for: 15m
+  labels: {severity: warning, code: CHURN}
+  annotations: {summary: "Clients keep opening connections or channels instead of reusing them. Run mqctl doctor."}
+- alert: RabbitMQLoginsRefused
+  expr: sum(rate(rabbitmq_auth_attempts_failed_total{BROKERS}[10m])) > 0
+  for: 15m
+  labels: {severity: warning, code: CLIENT-REFUSED}
+  annotations: {summary: "The brokers keep refusing logins. Run mqctl doctor."}
+
+# Links. Between two attempts, a link changes its status or has none.
+- alert: RabbitMQShovelDown
+  expr: sum(max_over_time(rabbitmq_shovel_dynamic{BROKERS,status=~'starting|terminated'}[5m])) > 0
+  for: 10m
+  labels: {severity: warning, code: LINK-DOWN}
+  annotations: {summary: "A shovel does not run. Run mqctl doctor."}
+- alert: RabbitMQFederationLinkDown
+  expr: sum(max_over_time(rabbitmq_federation_links{BROKERS,status!='running'}[5m])) > 0
+  for: 10m
+  labels: {severity: warning, code: LINK-DOWN}
+  annotations: {summary: "A federation link does not run. Run mqctl doctor."}

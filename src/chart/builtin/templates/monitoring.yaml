@@ -21,14 +21,31 @@ spec:
   podMetricsEndpoints:
   {{- end }}
     - {port: prometheus, interval: {{ .interval | default "30s" }}}
+  {{- if .queues }}
+    - port: prometheus
+      interval: {{ .interval | default "30s" }}
+      path: /metrics/detailed
+      params:
+        family: [queue_coarse_metrics, queue_metrics, queue_delivery_metrics]
+      {{- /* Both endpoints would otherwise write the same series `up`. */}}
+      relabelings:
+        - {action: replace, targetLabel: endpoint, replacement: queues}
+      {{- /* Only what the alerts use. A second rabbitmq_identity_info would count each broker twice. */}}
+      metricRelabelings:
+        - action: keep
+          sourceLabels: [__name__]
+          regex: rabbitmq_detailed_queue_(consumers|messages_(ready|ready_bytes|unacked|acked_total))
+  {{- end }}
 {{- end }}
 {{- end }}
 {{- $labels := include "mqctl-rabbitmq.metricLabels" . }}
 {{- with .Values.prometheusRule }}
 {{- if .enabled }}
 {{- $rules := .extraRules }}
+{{- $queues := printf "%s,queue!~%q" $labels (.ignoredQueues | default "") }}
 {{- range $.Files.Get "files/alerts.yaml" | replace "BROKERS" $labels | replace "REPLICAS" (toString $.Values.replicas) | fromYamlArray }}
 {{- if not (has .alert $.Values.prometheusRule.disabled) }}
+{{- $_ := set . "expr" (replace "QUEUES" $queues .expr) }}
 {{- $_ := merge .labels (dict "namespace" $.Release.Namespace "rabbitmq" $.Release.Name) }}
 {{- $rules = append $rules . }}
 {{- end }}
