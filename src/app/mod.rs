@@ -13,8 +13,8 @@ use crate::commands::export::chart;
 use crate::commands::lifecycle::{delete, restart, start, stop, unlock};
 use crate::commands::recover::force_boot;
 use crate::commands::{
-    check, connect, credentials, definitions, doctor, explain, export, expose, init, inspect, list,
-    logs, migrate, profile, queues, rebuild, recover, status, version,
+    check, connect, credentials, ctl, definitions, doctor, explain, export, expose, init, inspect,
+    list, logs, migrate, profile, queues, rebuild, recover, status, version,
 };
 use crate::context::Context;
 use crate::context::globals::Globals;
@@ -91,6 +91,7 @@ pub enum Command {
     Migrate(migrate::MigrateArgs),
     Unlock(unlock::UnlockArgs),
     Logs(logs::LogsArgs),
+    Ctl(ctl::CtlArgs),
     Recover(recover::RecoverArgs),
     ForceBoot(force_boot::ForceBootArgs),
     Rebuild(rebuild::RebuildArgs),
@@ -129,6 +130,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Migrate(args) => migrate::run(args, context),
         Command::Unlock(args) => unlock::run(args, context),
         Command::Logs(args) => logs::run(args, context),
+        Command::Ctl(args) => ctl::run(args, context),
         Command::Recover(args) => recover::run(args, context),
         Command::ForceBoot(args) => force_boot::run(args, context),
         Command::Rebuild(args) => rebuild::run(args, context),
@@ -215,7 +217,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         "More",
         &[
             ("inspect, profile, chart, migrate, force-boot, rebuild, unlock", ""),
-            ("export, bundle, completions, man, version, help", ""),
+            ("ctl, export, bundle, completions, man, version, help", ""),
         ],
     ),
 ];

@@ -5,6 +5,7 @@ mod bindings;
 pub(crate) mod check;
 pub(crate) mod connect;
 pub mod credentials;
+pub(crate) mod ctl;
 pub(crate) mod definitions;
 pub mod deploy;
 pub mod doctor;

@@ -112,6 +112,22 @@ impl Context {
         }
     }
 
+    /// Gets the consent for a plan that its command executes, because the output of a program is
+    /// the result. With `--dry-run`, prints the plan and returns false.
+    pub(crate) fn confirm_plan(&self, plan: &Plan) -> Result<bool> {
+        if self.globals.dry_run {
+            self.print_plan(plan);
+            return Ok(false);
+        }
+
+        if plan.changes() {
+            self.announce(plan);
+        }
+        require_consent(self, plan)?;
+        self.stop_if_interrupted()?;
+        Ok(true)
+    }
+
     /// Whether the user can confirm a plan: at a terminal, or by a flag.
     pub(crate) fn can_confirm(&self) -> bool {
         self.interactivity == Interactivity::Interactive

@@ -87,11 +87,6 @@ impl Target {
         self.kubectl(&["expose", "pod", pod, "--port=5672", &name, &selector])
     }
 
-    /// Returns the command of `exec` for a program that asks the user a question.
-    pub fn exec_interactive(&self, pod: &str, command: &[&str]) -> Command {
-        self.kubectl(&["exec", "-it", pod, "--container", &self.container, "--"]).args(command)
-    }
-
     fn command_line(&self, program: &str, context_flag: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new([program]);
         if let Some(file) = &self.kubeconfig {

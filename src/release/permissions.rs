@@ -176,5 +176,7 @@ pub(crate) const STRATEGY_PERMISSIONS: [Permission; 5] = [
 /// The permission that `connect` needs besides reading the release.
 pub(crate) const CONNECT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/portforward")];
 
+pub(crate) const CTL_PERMISSIONS: [Permission; 1] = [("create", "", "pods/exec")];
+
 /// The permission that `definitions import` needs besides reading the release.
 pub(crate) const IMPORT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/exec")];

@@ -23,6 +23,7 @@ mod charts;
 mod cli;
 mod connect;
 mod credentials;
+mod ctl;
 mod definitions;
 mod discovery;
 mod doctor;

@@ -10,7 +10,8 @@ use crate::release::state::PodState;
 use crate::text::{Command, FixStep, Text, mqctl, text};
 
 /// The commands in fixes that find a release in the cluster, or need none.
-const WITHOUT_PROFILE: [&str; 11] = [
+const WITHOUT_PROFILE: [&str; 12] = [
+    "ctl",
     "definitions",
     "doctor",
     "explain",

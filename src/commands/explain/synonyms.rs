@@ -60,6 +60,11 @@ const SYNONYMS: &[Synonyms] = &[
         effect: "prints a URL for clients",
     },
     Synonyms {
+        words: "exec run cli rabbitmqctl diagnostics",
+        command: "ctl NAME -- status",
+        effect: "runs rabbitmqctl in a broker",
+    },
+    Synonyms {
         words: "shell exec run",
         command: "connect NAME --exec -- sh",
         effect: "starts a local shell with AMQP_URL",

@@ -45,14 +45,13 @@ pub(crate) fn refuse(
         target.release,
         names.join(", ")
     );
+    let ctl = mqctl!["ctl", profile.name, "--broker", pod, "--"];
     let hint = if *first == profile.credentials.username {
         mqctl!["credentials", "rotate", profile.name].into()
     } else if first == "guest" {
-        target.exec_interactive(pod, &["rabbitmqctl", "delete_user", first]).into()
+        ctl.args(["delete_user", first]).into()
     } else {
-        target
-            .exec_interactive(pod, &["rabbitmqctl", "change_password", first])
-            .comment("asks for the new password")
+        ctl.args(["change_password", "--", first]).comment("asks for the new password")
     };
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }

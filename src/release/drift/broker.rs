@@ -119,12 +119,12 @@ fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option
         return None;
     }
 
-    let target = &input.release.target;
+    let ctl = mqctl!["ctl", input.profile().name, "--broker", pod, "--"];
     let name = input.profile().credentials.username.as_str();
     let subject = format!("user/{name}");
 
     let Some(user) = users.iter().find(|user| user.name == name) else {
-        let add_user = target.exec_interactive(pod, &["rabbitmqctl", "add_user", name]);
+        let add_user = ctl.args(["add_user", name]);
         let message = format!("the brokers have no user `{name}`");
         let remedy = Remedy::Command(add_user.comment("asks for its password"));
         let difference = Difference::new(DriftKind::User, subject, message, remedy);
@@ -134,7 +134,7 @@ fn first_user(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option
         return None;
     }
 
-    let set_tags = target.exec(pod, &["rabbitmqctl", "set_user_tags", name, ADMINISTRATOR]);
+    let set_tags = ctl.args(["set_user_tags", name, ADMINISTRATOR]);
     let message = format!("user `{name}` is not an administrator");
     let difference =
         Difference::new(DriftKind::User, subject, message, Remedy::Command(set_tags.into()));
@@ -150,7 +150,8 @@ fn guest(input: &DriftInput<'_>, pod: &str, users: &[BrokerUser]) -> Option<Diff
         return None;
     }
 
-    let delete_user = input.release.target.exec(pod, &["rabbitmqctl", "delete_user", GUEST]);
+    let delete_user =
+        mqctl!["ctl", input.profile().name, "--broker", pod, "--", "delete_user", GUEST];
     let difference = Difference::new(
         DriftKind::Guest,
         "user/guest",

@@ -3,7 +3,7 @@
 
 use std::fmt;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -16,6 +16,7 @@ use zeroize::Zeroizing;
 use super::atomic_file::TemporaryFile;
 use super::character_codes;
 use super::secret::SecretStore;
+use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::ui::{output, spinner};
 
@@ -355,12 +356,8 @@ impl CommandRunner {
         }
     }
 
-    /// Builds the command with the settings that all child processes share: standard input from
-    /// mqctl only, messages in English, and no environment variable with a secret of the profile.
-    fn expression(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<Expression> {
-        anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
-        let input = call.stdin.fill(secrets)?;
-
+    /// Returns the arguments for the child process, and the value for its `KUBECONFIG`.
+    fn with_pinned_kubeconfig(&self, call: &CommandSpec) -> (Vec<String>, Option<&Path>) {
         // Only the child process gets the copy. `-v` and printed commands show the user's own file.
         let kubeconfig = self.kubeconfig.get().filter(|_| call.program.reads_kubeconfig());
         let mut args = call.args.clone();
@@ -369,6 +366,28 @@ impl CommandRunner {
         {
             args[flag + 1] = copy.path().display().to_string();
         }
+
+        (args, kubeconfig.map(|copy| copy.path()))
+    }
+
+    /// Runs a call with mqctl's own input and output, and without a time limit.
+    pub(crate) fn run_call_attached(&self, call: &CommandSpec) -> Result<ExitCode> {
+        if self.verbosity > 0 {
+            output::print_trace(&format!("+ {call}"));
+        }
+
+        let (args, kubeconfig) = self.with_pinned_kubeconfig(call);
+        let variable =
+            kubeconfig.map(|copy| ("KUBECONFIG".to_owned(), copy.display().to_string().into()));
+        self.run_attached(call.program.name(), &args, variable.as_slice())
+    }
+
+    /// Builds the command with the settings that all child processes share: standard input from
+    /// mqctl only, messages in English, and no environment variable with a secret of the profile.
+    fn expression(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<Expression> {
+        anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
+        let input = call.stdin.fill(secrets)?;
+        let (args, kubeconfig) = self.with_pinned_kubeconfig(call);
 
         let program = call.program.name();
         let mut expression = match &call.folder {
@@ -390,7 +409,7 @@ impl CommandRunner {
             expression.stdin_bytes(input.to_vec())
         };
         if let Some(copy) = kubeconfig {
-            expression = expression.env("KUBECONFIG", copy.path());
+            expression = expression.env("KUBECONFIG", copy);
         }
 
         let expression = self.without_secret_variables(expression);

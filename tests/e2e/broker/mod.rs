@@ -18,6 +18,8 @@ use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::World;
 
+mod ctl;
+
 /// Has characters that a shell, Erlang or JSON would change.
 const PASSWORD: &str = "it's \"$x\" \\ é 😀 ~s.";
 
@@ -28,6 +30,8 @@ pub(crate) fn tests() -> Vec<Test> {
     };
     vec![
         test(KHEPRI),
+        Setup::builtin(Helm::Four, KHEPRI, 1).test("ctl, 4.3", ctl::tools).long(),
+        Setup::builtin(Helm::Three, OLD, 1).test("ctl, 3.10", ctl::tools).long(),
         test(OLD).long(),
         test("3.13.7-management").long().needs_version("4.2.5"),
         test(MNESIA).long(),

@@ -45,9 +45,11 @@ fn assert_told(world: &World, kinds: &[&str]) -> Vec<Value> {
 
 /// Runs each suggested command.
 fn paste(world: &World, drift: &[Value]) {
+    world.link_mqctl();
     for one in drift {
         let line = one["fix"].as_str().expect("a command");
-        World::run(world.command("/bin/sh").args(["-c", line])).expect(0);
+        World::run(world.command("/bin/sh").args(["-c", line]).env("MQCTL_CONFIRM", NAME))
+            .expect(0);
     }
 }
 

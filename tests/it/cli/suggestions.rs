@@ -16,6 +16,7 @@ fn synonyms_lead_to_the_right_command() {
         ("get", "list"),
         ("ui", "connect NAME --ui"),
         ("open", "connect NAME --ui"),
+        ("exec", "ctl NAME -- status"),
         ("shell", "connect NAME --exec"),
         ("password", "credentials show"),
         ("shrink", "scale"),

@@ -186,7 +186,7 @@ fn refuses_to_expose_users_with_default_passwords() {
     assert_snapshot!(refused(&world.run(&["expose", "prodmq", "--yes"]), 78), @"
     $ mqctl expose prodmq --yes   [exit 78]
     error: everyone can log in to `prodmq` as `guest`, `shop`: the password is the user name or a well-known default; nothing was changed
-    hint: kubectl --context test --namespace rabbitmq exec -it prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest
+    hint: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
     ");
     let world = with_profile(world, "{}");
     for verb in ["install", "upgrade", "plan"] {

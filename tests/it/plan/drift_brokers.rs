@@ -30,22 +30,22 @@ fn reports_brokers_of_different_versions() {
 fn reports_a_missing_user() {
     assert_snapshot!(told(&with_answers(&json!({"users": [{"name": "user", "tags": ["monitoring"]}]}))), @"
     status [exit 0]
-      drift         user `user` is not an administrator: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags user administrator
+      drift         user `user` is not an administrator: mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator
     json: broker user: administrator / monitoring
     plan [exit 0]
     drift: differences from the profile, and how to fix them
       broker   user `user` is not an administrator
-               fix: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags user administrator
+               fix: mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator
     json: broker user: administrator / monitoring
     ");
     assert_snapshot!(told(&with_answers(&json!({"users": []}))), @"
     status [exit 0]
-      drift         the brokers have no user `user`: kubectl --context test --namespace rabbitmq exec -it prodmq-0 --container rabbitmq -- rabbitmqctl add_user user   # asks for its password
+      drift         the brokers have no user `user`: mqctl ctl prodmq --broker prodmq-0 -- add_user user   # asks for its password
     json: broker user: administrator / no such user
     plan [exit 0]
     drift: differences from the profile, and how to fix them
       broker   the brokers have no user `user`
-               fix: kubectl --context test --namespace rabbitmq exec -it prodmq-0 --container rabbitmq -- rabbitmqctl add_user user   # asks for its password
+               fix: mqctl ctl prodmq --broker prodmq-0 -- add_user user   # asks for its password
     json: broker user: administrator / no such user
     ");
 }
@@ -56,12 +56,12 @@ fn reports_guest_unless_the_definitions_contain_it() {
     let world = with_answers(&json!({"users": users}));
     assert_snapshot!(told(&world), @"
     status [exit 0]
-      drift         the brokers have the user `guest` with its well-known password: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest
+      drift         the brokers have the user `guest` with its well-known password: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
     json: broker guest: no such user / guest
     plan [exit 0]
     drift: differences from the profile, and how to fix them
       broker   the brokers have the user `guest` with its well-known password
-               fix: kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest
+               fix: mqctl ctl prodmq --broker prodmq-0 -- delete_user guest
     json: broker guest: no such user / guest
     ");
     world.write("work/profiles/d.json", &json!({"users": [{"name": "guest"}]}).to_string());
@@ -138,7 +138,7 @@ fn prints_all_differences_as_json() {
     [
       {
         "desired": "administrator",
-        "fix": "kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl set_user_tags user administrator",
+        "fix": "mqctl ctl prodmq --broker prodmq-0 -- set_user_tags user administrator",
         "found": "",
         "kind": "user",
         "message": "user `user` is not an administrator",
@@ -147,7 +147,7 @@ fn prints_all_differences_as_json() {
       },
       {
         "desired": "no such user",
-        "fix": "kubectl --context test --namespace rabbitmq exec prodmq-0 --container rabbitmq -- rabbitmqctl delete_user guest",
+        "fix": "mqctl ctl prodmq --broker prodmq-0 -- delete_user guest",
         "found": "guest",
         "kind": "guest",
         "message": "the brokers have the user `guest` with its well-known password",

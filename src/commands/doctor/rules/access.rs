@@ -5,6 +5,7 @@ use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::release::catalogue::Name;
+use crate::text::mqctl;
 use crate::text::printable::one_line;
 
 /// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
@@ -43,9 +44,11 @@ fn first_password(snapshot: &Snapshot) -> Option<Finding> {
     })?;
 
     let title = format!("`{}` has another password than the pods are given", one_line(user));
-    let change = snapshot
-        .target
-        .exec_interactive(broker.name(), &["rabbitmqctl", "change_password", "--", user]);
+    let change = mqctl!["ctl", snapshot.profile.name, "--broker", broker.name(), "--"].args([
+        "change_password",
+        "--",
+        user,
+    ]);
     let finding = Finding::warning(ErrorCode::CredPvc, title)
         .evidence("a broker reads that password only at its first boot")
         .fix(with_remark(change, "asks for the password; or else correct the Secret"))
