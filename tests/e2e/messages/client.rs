@@ -54,7 +54,7 @@ impl Client {
     pub(super) fn publish(&self, queue: &str, numbers: Range<u32>) {
         self.0.session(async |channel| {
             channel.confirm_select(ConfirmSelectOptions::default()).await?;
-            for batch in Vec::from_iter(numbers).chunks(1000) {
+            for batch in numbers.collect::<Vec<_>>().chunks(1000) {
                 let mut confirms = Vec::new();
                 for number in batch {
                     let (key, body) = (routing_key(queue).into(), number.to_be_bytes());
@@ -120,7 +120,7 @@ impl Client {
         let deliveries = self.drain(queue);
         let found: Vec<u32> = deliveries.iter().map(number).collect();
         let first = &found[..found.len().min(20)];
-        assert!(found == Vec::from_iter(numbers), "{queue} has {}, first {first:?}", found.len());
+        assert!(found.iter().copied().eq(numbers), "{queue} has {}, first {first:?}", found.len());
         deliveries
     }
 }

@@ -196,7 +196,7 @@ fn consumers_keep_their_messages(world: &World, client: &Client, kind: Kind) {
     client.assert_has(&spare, 1..16);
 }
 
-/// Also shows that the commands need no profile.
+/// Also shows that the commands need no profile, and that the alarm of any broker stops a move.
 fn between_brokers(world: &mut World) {
     world.install();
     let near = Client::of(world, 0);
@@ -217,6 +217,10 @@ fn between_brokers(world: &mut World) {
         let page = world.mqctl(&["queues", "peek", &hop[1], "-n", namespace]).expect(0).stdout;
         assert!(page.contains("the first 25 of 2500"), "{page}");
     }
+
+    eval(world, world.pod(0), "rabbit_alarm:set_alarm({{resource_limit, disk, node()}, []}).");
+    let blocked = queues(world, "move", &[&route[3], "--to", &route[1], "-n", namespace]);
+    blocked.expect(1).assert_stderr(&["disk alarm", "moved 0 of"]);
     near.assert_has(&route[3], 0..2500);
 }
 
