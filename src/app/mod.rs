@@ -13,8 +13,8 @@ use crate::commands::export::chart;
 use crate::commands::lifecycle::{delete, restart, start, stop, unlock};
 use crate::commands::recover::force_boot;
 use crate::commands::{
-    check, connect, credentials, ctl, definitions, doctor, explain, export, expose, init, inspect,
-    list, logs, migrate, profile, queues, rebuild, recover, status, version,
+    check, clients, connect, credentials, ctl, definitions, doctor, explain, export, expose, init,
+    inspect, list, logs, migrate, profile, queues, rebuild, recover, status, version,
 };
 use crate::context::Context;
 use crate::context::globals::Globals;
@@ -80,6 +80,7 @@ pub enum Command {
     List(list::ListArgs),
     Status(status::StatusArgs),
     Connect(connect::ConnectArgs),
+    Clients(clients::ClientsArgs),
     Doctor(doctor::DoctorArgs),
     Bundle(bundle::BundleArgs),
     Stop(stop::StopArgs),
@@ -119,6 +120,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::List(args) => list::run(args, context),
         Command::Status(args) => status::run(args, context),
         Command::Connect(args) => connect::run(args, context),
+        Command::Clients(args) => clients::run(args, context),
         Command::Doctor(args) => doctor::run(args, context),
         Command::Bundle(args) => bundle::run(args, context),
         Command::Stop(args) => stop::run(args, context),
@@ -202,7 +204,8 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         &[
             ("list", "List all RabbitMQ releases"),
             ("status, logs", "Show the state or the logs of all brokers"),
-            ("queues", "Look into queues, and move or delete their messages"),
+            ("queues", "List queues, and show, move or delete their messages"),
+            ("clients", "List the connected applications, or disconnect one"),
         ],
     ),
     (

@@ -3,6 +3,7 @@
 
 mod bindings;
 pub(crate) mod check;
+pub(crate) mod clients;
 pub(crate) mod connect;
 pub mod credentials;
 pub(crate) mod ctl;

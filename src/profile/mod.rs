@@ -29,6 +29,7 @@ pub(crate) mod default_queue_type;
 pub mod definitions;
 pub mod discovered;
 pub(crate) mod errors;
+pub mod exemptions;
 pub mod exposure;
 mod file;
 pub mod helm;

@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 
 use super::ProfileText;
 use super::discovered::Discovered;
+use super::exemptions::Exemptions;
 use super::exposure::Exposure;
 use super::shortcuts::Shortcut;
 use super::tls::CertificateOptions;
@@ -61,6 +62,7 @@ pub struct Profile {
     pub values: Map<String, Value>,
     pub shortcuts: Vec<Shortcut>,
     pub timeouts: Timeouts,
+    pub doctor: Exemptions,
     /// Warnings about settings that are allowed, but may have unwanted effects.
     pub warnings: Vec<Warning>,
     /// Set if the profile has no file, and describes what mqctl has found in the cluster.

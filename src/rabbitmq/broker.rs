@@ -40,6 +40,10 @@ pub enum Function {
     ListQueues,
     #[strum(serialize = "mqctl_clients:list")]
     ListClients,
+    #[strum(serialize = "mqctl_traffic:sample")]
+    SampleTraffic,
+    #[strum(serialize = "mqctl_connections:close")]
+    CloseConnections,
 
     #[strum(serialize = "mqctl_credentials:disclose")]
     DiscloseCredentials,

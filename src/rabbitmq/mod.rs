@@ -34,6 +34,7 @@ pub mod settings;
 pub mod shovels;
 pub(crate) mod streams;
 pub(crate) mod tls_login;
+pub mod traffic;
 pub(crate) mod uri;
 pub mod users;
 pub mod versions;
@@ -49,6 +50,8 @@ pub enum Detail {
     DifferingSettings,
     Largest,
     QueueReport,
+    /// Takes half a second if clients are connected.
+    Activity,
     /// The queues that lack a leader or a member, from each broker that is asked.
     Impaired,
 }
@@ -203,6 +206,9 @@ pub struct BrokerStatus {
     pub largest: Option<Vec<queue_report::QueueSize>>,
     #[serde(skip_serializing)]
     pub queue_report: Option<queue_report::QueueReport>,
+    /// Only with [`Detail::Activity`].
+    #[serde(skip_serializing)]
+    pub activity: Option<traffic::Activity>,
     /// Only with [`Detail::Impaired`].
     #[serde(skip_serializing)]
     pub impaired: Option<queues::ClusterQueues>,

@@ -9,7 +9,7 @@ use super::queues::ClusterQueues;
 /// How many of the largest queues mqctl shows.
 pub const LARGEST: usize = 3;
 
-pub const DETAILS: [Detail; 2] = [Detail::Largest, Detail::QueueReport];
+pub const DETAILS: [Detail; 3] = [Detail::Largest, Detail::QueueReport, Detail::Activity];
 
 /// The queues of the whole cluster. A field is `None` if the broker could not read it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -11,7 +11,7 @@ use super::broker::{self, Function};
 use super::{pod_of, streams};
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::text::{Text, printable};
+use crate::text::{Command, Text, mqctl, printable};
 
 /// Ten thousand quorum queues take a minute to tell their counts.
 pub(super) const COUNT_LIMIT: Duration = Duration::from_secs(120);
@@ -35,6 +35,37 @@ pub enum QueueState {
     Leaderless,
     /// The process of a classic queue does not run.
     Down,
+}
+
+/// `Display` prints the names for a sentence, and leaves out the virtual host `/`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub struct QueueName {
+    pub vhost: String,
+    pub name: String,
+}
+
+impl QueueName {
+    /// Returns `mqctl queues VERB` for this queue.
+    pub fn command(&self, verb: &str, profile: &str, flags: &[&str]) -> Command {
+        let command = mqctl!["queues", verb, profile];
+        let vhost = [format!("--vhost={}", self.vhost)];
+
+        // Clients choose the name, which must not pass for a flag.
+        if self.name.starts_with('-') {
+            return command.args(vhost).args(flags).args(["--", &self.name]);
+        }
+        command.args([&self.name]).args(vhost).args(flags)
+    }
+}
+
+impl Display for QueueName {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        write!(formatter, "`{}`", printable::one_line(&self.name))?;
+        if self.vhost != "/" {
+            write!(formatter, " in virtual host `{}`", printable::one_line(&self.vhost))?;
+        }
+        Ok(())
+    }
 }
 
 /// A queue and its members. Brokers are given by their full names, such as

@@ -81,7 +81,7 @@ impl Finding {
         Self { forecast: true, ..Self::warning(code, title) }
     }
 
-    /// Turns an error into a warning, for example if the broker still serves clients.
+    /// Makes the finding a warning, for example an error if the broker still serves clients.
     #[must_use]
     pub fn warning_if(mut self, is_warning: bool) -> Self {
         if is_warning {

@@ -1,6 +1,7 @@
 //! A release in the cluster: its state, its health, its credentials, and how it differs from its
 //! profile.
 
+pub mod applications;
 pub mod catalogue;
 pub(crate) mod chart_match;
 pub mod credentials;

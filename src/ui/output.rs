@@ -202,6 +202,9 @@ pub(crate) fn format_bytes(count: u64) -> String {
         let tenths = count * 10 / GI;
         return format!("{}.{}Gi", tenths / 10, tenths % 10);
     }
+    if (1..1 << 20).contains(&count) {
+        return format!("{}Ki", count.div_ceil(1024));
+    }
     format!("{}Mi", count >> 20)
 }
 

@@ -2,6 +2,7 @@
 //! terminal can wrap it, and no name from the cluster can begin a line of its own.
 
 use std::fmt;
+use std::ops::Range;
 
 use super::layout::Layout;
 use crate::text::printable::printable;
@@ -20,7 +21,7 @@ pub(super) enum Block {
     Table(Table),
 }
 
-/// Rows in left-aligned columns.
+/// Rows in columns, which are aligned to the left by default.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
     pub(super) rows: Vec<Vec<Text>>,
@@ -43,6 +44,20 @@ impl Table {
     #[must_use]
     pub fn gap(self, gap: usize) -> Self {
         Self { gap, ..self }
+    }
+
+    /// For columns of numbers.
+    #[must_use]
+    pub fn align_right(mut self, columns: Range<usize>) -> Self {
+        for column in columns {
+            let cells: Vec<_> =
+                self.rows.iter_mut().filter_map(|row| row.get_mut(column)).collect();
+            let width = cells.iter().map(|cell| cell.to_string().len()).max().unwrap_or_default();
+            for cell in cells {
+                *cell = format!("{:>width$}", cell.to_string()).into();
+            }
+        }
+        self
     }
 }
 

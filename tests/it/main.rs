@@ -18,6 +18,7 @@
 #![allow(clippy::print_stdout, reason = "figures are for those who run the tests with --nocapture")]
 #![allow(unreachable_pub, reason = "a test binary has no outside")]
 
+mod applications;
 mod bundle;
 mod charts;
 mod cli;

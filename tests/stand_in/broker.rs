@@ -48,6 +48,11 @@ fn call_function(
         "mqctl_users:write" => json!({"problem": null}),
         "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),
 
+        "mqctl_traffic:sample" => cluster.json(&format!("traffic.{pod}")).unwrap_or_else(
+            || json!({"members": [format!("rabbit@{pod}")], "hasStatistics": true}),
+        ),
+        "mqctl_connections:close" => json!(1),
+
         "mqctl_credentials:open_users" => cluster.json("open-users").unwrap_or_else(|| json!([])),
         "mqctl_credentials:disclose" => {
             json!({"cookie": credential(cluster, "erlang-cookie"), "password": credential(cluster, "started-with")})

@@ -13,7 +13,8 @@ const READING_VERBS: [&str; 9] =
     ["list", "status", "history", "get", "logs", "version", "ls-files", "template", "show"];
 
 /// Functions in a broker that change nothing. Any other counts as a change.
-const READING_FUNCTIONS: [&str; 14] = [
+const READING_FUNCTIONS: &[&str] = &[
+    "mqctl_traffic:sample",
     "mqctl_status:read",
     "mqctl_queues:list",
     "mqctl_clients:list",

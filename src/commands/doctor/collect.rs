@@ -7,6 +7,7 @@ use anyhow::{Result, bail};
 
 use super::probe_script::doctor_script;
 use super::read_brokers::{PodOutput, ProbeOutput, all_pods, probe_held_back_pod, run_in_parallel};
+use super::rules::logged;
 use super::snapshot::{Snapshot, SnapshotInput};
 use super::{long_log, unread};
 use crate::context::Context;
@@ -15,6 +16,7 @@ use crate::kube::objects::Event;
 use crate::kube::{kubectl, objects};
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
+use crate::release::applications::Addresses;
 use crate::release::health::silent_nodes;
 use crate::release::helm_records::{self, HelmRecords};
 use crate::release::observe::{StateQuery, fetch_volume_nodes};
@@ -34,7 +36,8 @@ pub(crate) struct DoctorInput<'a> {
 }
 
 /// Reads the release once. Starts three child processes and one for each pod, all in parallel,
-/// because the names of the pods are known beforehand. Starts more only if a pod is not ready, if
+/// because the names of the pods are known beforehand. Starts more only if the brokers have
+/// clients, if a pod is not ready, if
 /// the StatefulSet is scaled to zero, or if the Helm record names an API that not every cluster
 /// serves.
 ///
@@ -92,7 +95,25 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
 
     let now = context.tools.remember("time", Timestamp(context.now().as_second()));
     let answers = SnapshotInput { state, objects, outputs, now };
-    Ok(Snapshot::new(answers, release, secrets))
+    let mut snapshot = Snapshot::new(answers, release, secrets);
+    snapshot.applications.addresses = fetch_addresses(context, &snapshot);
+    Ok(snapshot)
+}
+
+/// Finds the pods of the clients. A bundle gets nothing of other pods.
+fn fetch_addresses(context: &Context, snapshot: &Snapshot) -> Addresses {
+    let clients = snapshot.applications.traffic.clients.keys();
+    let mut addresses: Vec<String> = clients.map(|client| client.address.clone()).collect();
+    for broker in snapshot.running() {
+        let refusals = logged::refusals(&broker.untrusted_logs[0], snapshot.now);
+        addresses.extend(refusals.map(|(address, _)| address));
+    }
+    if addresses.is_empty() {
+        return Addresses::default();
+    }
+
+    let fetch = || Addresses::fetch(context, &snapshot.target).only(&addresses);
+    context.tools.remember_only("addresses", fetch)
 }
 
 /// Gives up the calls that hang because a node does not answer. One call reads all logs.

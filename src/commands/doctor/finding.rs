@@ -27,6 +27,7 @@ pub enum Layer {
     Cluster,
     Broker,
     Access,
+    Applications,
     Deletion,
 }
 
@@ -40,7 +41,7 @@ impl Layer {
             Self::Release => &["kubectl get"],
             Self::Start => &["kubectl get", "kubectl exec", "kubectl logs"],
             Self::Boot => &["kubectl exec", "kubectl logs", "kubectl get events"],
-            Self::Cluster | Self::Broker => &["kubectl exec"],
+            Self::Cluster | Self::Broker | Self::Applications => &["kubectl exec"],
             Self::Access => &["kubectl exec", "kubectl logs"],
             Self::Scheduling | Self::Image | Self::Deletion => &[],
         }

@@ -50,6 +50,8 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// from another one are listed below their cause. Each finding has its evidence, a fix, and what
 /// the fix can lose.
 ///
+/// It also watches the traffic for four seconds, and warns of applications that cause problems.
+///
 /// Exit code 0 means healthy, 4 unhealthy, and 69 unknown because not everything could be read. A
 /// release is unhealthy if it has errors or if a broker does not run yet.
 #[derive(Debug, Args)]
@@ -149,10 +151,8 @@ fn examine_cluster(
     let Release { profile, target, .. } = input.release;
 
     let examine_once = || {
-        // The pod of a Deployment gets a new name when it is replaced.
-        let snapshot = if args.wait && profile.is_deployment() {
-            let name = format!("{}/{}", target.namespace, target.release);
-            let release = &discovery::load(context, Some(&name))?;
+        let snapshot = if args.wait {
+            let release = &discovery::renew(context, input.release)?;
             examine(context, &DoctorInput { release, ..*input })?
         } else {
             examine(context, input)?

@@ -9,6 +9,7 @@ use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::rabbitmq::{BrokerStatus, not_tested};
+use crate::release::applications::NO_STATISTICS;
 use crate::release::state::PodState;
 use crate::release::verdict::{self, Verdict};
 use crate::system::units::count;
@@ -62,7 +63,12 @@ impl<'a> Diagnosis<'a> {
         let is_down = snapshot.problems.iter().any(|problem| filter.selects(problem.code));
         let threshold = if filter.strict { Severity::Warning } else { Severity::Error };
         let is_faulty = is_down || groups.iter().any(|group| group.finding.severity >= threshold);
-        let verdict = Verdict::new(is_faulty, &snapshot.failed_reads);
+
+        // The applications decide the verdict only if warnings do.
+        let verdict = match Verdict::new(is_faulty, &snapshot.failed_reads) {
+            Verdict::Healthy if filter.strict => Verdict::new(false, &snapshot.applications.failed),
+            verdict => verdict,
+        };
 
         Self { target, snapshot, groups, hidden, shown, verdict }
     }
@@ -152,7 +158,11 @@ impl<'a> Diagnosis<'a> {
         let mut parts = vec![self.verdict.text()];
 
         let errors = self.count_of(Severity::Error);
-        let warnings = self.count_of(Severity::Warning);
+        let of_applications = self
+            .findings_of(Layer::Applications)
+            .filter(|group| group.finding.severity == Severity::Warning)
+            .count();
+        let warnings = self.count_of(Severity::Warning) - of_applications;
         if errors + warnings > 0 {
             parts.push(format!("errors {errors}, warnings {warnings}").into());
         }
@@ -164,6 +174,11 @@ impl<'a> Diagnosis<'a> {
             brokers += &format!(", {silent} did not answer");
         }
         parts.push(brokers.into());
+
+        if of_applications > 0 {
+            let problems = format!("{} with applications", count(of_applications, "problem"));
+            parts.push(Style::Warning.text(problems));
+        }
 
         Text::join(parts, " · ")
     }
@@ -216,6 +231,10 @@ impl<'a> Diagnosis<'a> {
     fn out_of_reach(&self, layer: Layer) -> Option<&'static str> {
         if layer <= Layer::Release || layer == Layer::Deletion {
             return None;
+        }
+
+        if layer == Layer::Applications && !self.snapshot.applications.failed.is_empty() {
+            return Some("a broker did not report its traffic");
         }
 
         let Snapshot { cluster, brokers, profile, .. } = self.snapshot;
@@ -278,6 +297,14 @@ impl<'a> Diagnosis<'a> {
         let mut answers = self.snapshot.running().filter_map(|broker| broker.probe.answer.as_ref());
         if let Some(backends) = answers.find_map(BrokerStatus::external_login) {
             notes.push(not_tested(&backends));
+        }
+
+        let applications = &self.snapshot.applications;
+        for failed in &applications.failed {
+            notes.push(format!("no traffic from `{}`: {}", failed.read, failed.reason));
+        }
+        if applications.traffic.lacks_statistics {
+            notes.push(NO_STATISTICS.to_owned());
         }
         notes
     }

@@ -7,6 +7,7 @@
 #   vm            whether a broker's VM is near: `no`, `yes`, or one that `waits`
 #   mnesia_log    an Erlang expression that prints the log in the folder `Folder`
 #   ask_evidence  a function that calls the broker, unless `vm` is `no`; so is `ask_status`
+#   ask_traffic   another such function, which only the doctor defines
 # Says what a node knows of its own stop and of its peers': sections of plain text, behind `@@ NAME` each.
 # Read-only, for any sh. Files come first, because they need no VM; no secret is printed, a cookie leaves as its hash.
 base=
@@ -102,6 +103,12 @@ names() {
   wait
 }
 
+traffic() {
+  command -v ask_traffic >/dev/null || return 0
+  section traffic
+  ask_traffic 2>&1
+}
+
 # A broker that runs has nothing to prove; beside one that is known to wait both VMs start at once.
 case $vm in waits) peers & ;; esac
 answer=
@@ -117,5 +124,5 @@ if [ "$vm" != no ]; then
   esac
 fi
 case $vm$answer in waits* | *'"running":true'*) ;; *) peers ;; esac
-case $answer in *'"running":true'*) ;; *) names ;; esac
+case $answer in *'"running":true'*) traffic ;; *) names ;; esac
 section end

@@ -2,6 +2,7 @@
 //! for the doctor.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
 use serde::Deserialize;
 
@@ -9,12 +10,20 @@ use crate::chart::ResourceNames;
 use crate::commands::recover::evidence::broker_reading::sections;
 use crate::rabbitmq::broker::{self, Call, Function, Interpreter};
 use crate::rabbitmq::queues::ClusterQueues;
+use crate::rabbitmq::traffic::{Part, QueueSelection, Sample, TrafficQuery};
 use crate::rabbitmq::{BrokerStatus, Detail, StatusQuery};
 use crate::release::state::{BrokerPod, PodState};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 
 const PROBE: &str = include_str!("probe.sh");
+
+/// With its two readings, the sample takes less than five seconds.
+pub(super) const TRAFFIC: TrafficQuery<'_> = TrafficQuery {
+    window: Duration::from_secs(4),
+    queues: QueueSelection::Notable,
+    parts: &[Part::Connections, Part::Consumers, Part::Pending, Part::Links, Part::Usage],
+};
 
 /// What the script found beyond the evidence of an outage.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -25,6 +34,8 @@ pub struct ProbeResult {
     /// The queues of the cluster that lack a leader or a member; `None` if the broker did not
     /// report them.
     pub queues: Option<ClusterQueues>,
+    /// `None` if the broker was not asked, because it does not run.
+    pub traffic: Option<Result<Sample, String>>,
     /// The mode of the cookie file in octal digits, such as `600`.
     pub cookie_mode: Option<String>,
     /// The Erlang VMs of the container, the broker's own first.
@@ -83,11 +94,20 @@ impl ProbeResult {
             answer,
             has_timed_out: sections.contains_key("timed-out"),
             queues,
+            traffic: sections.get("traffic").map(|answer| read_traffic(answer)),
             cookie_mode: section("cookie-mode").split_whitespace().next().map(str::to_owned),
             vms,
             search_domains: section("resolver").to_owned(),
             unresolved_peers: unresolved_peers.map(str::to_owned).collect(),
         }
+    }
+}
+
+fn read_traffic(answer: &str) -> Result<Sample, String> {
+    match answer.strip_prefix("mqctl ") {
+        Some(json) => serde_json::from_str(json).map_err(|_| "the answer is damaged".to_owned()),
+        None if answer.trim().is_empty() => Err("the broker did not answer in time".to_owned()),
+        None => Err(answer.trim().trim_start_matches("Error: ").to_owned()),
     }
 }
 
@@ -128,7 +148,7 @@ fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> St
     )
 }
 
-/// Defines the two functions through which `probe.sh` calls the broker.
+/// Defines the functions through which `probe.sh` calls the broker.
 fn with_calls(pod: &str, variables: String, status: Option<Call>) -> Vec<StdinPart> {
     let mut script = vec![StdinPart::Text(variables + broker::SCRIPT)];
 
@@ -136,7 +156,11 @@ fn with_calls(pod: &str, variables: String, status: Option<Call>) -> Vec<StdinPa
     script.extend(Function::ReadEvidence.without_input().shell_line(pod));
     script.push(StdinPart::Text("}\nask_status() {\n".to_owned()));
     match status {
-        Some(call) => script.extend(call.shell_line(pod)),
+        Some(call) => {
+            script.extend(call.shell_line(pod));
+            script.push(StdinPart::Text("}\nask_traffic() {\n".to_owned()));
+            script.extend(TRAFFIC.call().shell_line(pod));
+        }
         None => script.push(StdinPart::Text("true\n".to_owned())),
     }
     script.push(StdinPart::Text("}\n".to_owned()));

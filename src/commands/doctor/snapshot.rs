@@ -6,8 +6,9 @@ use serde_json::Value;
 
 use super::finding::{Layer, with_remark};
 use super::probe_failure::{self, ProbeFailure};
-use super::probe_script::ProbeResult;
+use super::probe_script::{ProbeResult, TRAFFIC};
 use super::read_brokers::{self, PartialReading, PodOutput};
+use super::rules::logged;
 use crate::chart::ResourceNames;
 use crate::chart::settings::{self, Setting};
 use crate::commands::recover::evidence::saved_readings::SavedReadings;
@@ -20,6 +21,7 @@ use crate::kube::target::Target;
 use crate::profile::Profile;
 use crate::profile::Release;
 use crate::rabbitmq::{self, BootPhase, pod_of};
+use crate::release::applications::Applications;
 use crate::release::events;
 use crate::release::finding::Finding;
 use crate::release::health::{ExpectedHealth, Health};
@@ -68,6 +70,7 @@ pub struct Snapshot {
     pub services: Vec<Value>,
     pub brokers: Vec<BrokerSnapshot>,
     pub evidence: Evidence,
+    pub applications: Applications,
     /// What keeps the release from being healthy.
     pub problems: Vec<Finding>,
     /// Reads without a usable answer.
@@ -157,6 +160,7 @@ impl Snapshot {
             headless: find_object(&objects, "Service", names.headless_service()),
             services: services.cloned().collect(),
             evidence: Evidence::assess(now, evidence),
+            applications: applications(&brokers, now),
             correction: None,
             password_fix: password_fix(profile, &cluster, local),
             cookies: stored_cookies(profile, &cluster, local),
@@ -334,7 +338,7 @@ impl BrokerSnapshot {
             PodState::Unschedulable(_) | PodState::NodeLost => Layer::Scheduling,
             PodState::ImagePullFailed(_) | PodState::Creating(_) => Layer::Image,
             PodState::Unstartable(_) | PodState::HeldBack => Layer::Start,
-            _ if self.runs() && self.probe.answer.is_some() => Layer::Access,
+            _ if self.runs() && self.probe.answer.is_some() => Layer::Applications,
             _ => Layer::Boot,
         }
     }
@@ -430,6 +434,19 @@ fn mark_if_rejected(pod: &mut BrokerPod, events: &[Event]) {
     {
         pod.state = PodState::Rejected(refusal);
     }
+}
+
+fn applications(brokers: &[BrokerSnapshot], now: Timestamp) -> Applications {
+    let answers = brokers
+        .iter()
+        .filter_map(|broker| Some((broker.name().to_owned(), broker.probe.traffic.clone()?)));
+    let mut applications = Applications::new(TRAFFIC.window, &answers.collect());
+
+    let logs =
+        brokers.iter().filter(|broker| broker.runs()).map(|broker| &broker.untrusted_logs[0]);
+    let refused = logs.flat_map(|log| logged::refused_logins(log, now));
+    applications.traffic.add_logged_refusals(refused.collect());
+    applications
 }
 
 fn find_object(objects: &[Value], kind: &str, name: &str) -> Value {

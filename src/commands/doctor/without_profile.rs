@@ -10,7 +10,8 @@ use crate::release::state::PodState;
 use crate::text::{Command, FixStep, Text, mqctl, text};
 
 /// The commands in fixes that find a release in the cluster, or need none.
-const WITHOUT_PROFILE: [&str; 12] = [
+const WITHOUT_PROFILE: &[&str] = &[
+    "clients",
     "ctl",
     "definitions",
     "doctor",
@@ -18,6 +19,7 @@ const WITHOUT_PROFILE: [&str; 12] = [
     "force-boot",
     "logs",
     "migrate",
+    "queues",
     "recover",
     "restart",
     "start",

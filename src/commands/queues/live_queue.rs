@@ -4,7 +4,7 @@ use anyhow::Result;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::selection::{QueueName, select};
+use super::selection::select;
 use crate::commands::deploy::preconditions::require_ready_pod;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
@@ -12,6 +12,7 @@ use crate::profile::Release;
 use crate::rabbitmq::broker::{self, Function};
 use crate::rabbitmq::messages::{Depth, QueueFacts, QueueSearch};
 use crate::rabbitmq::pod_of;
+use crate::rabbitmq::queues::QueueName;
 use crate::release::observe::require_permissions;
 use crate::release::state::{ClusterState, PodState};
 use crate::system::process::CommandSpec;

@@ -1,4 +1,4 @@
-//! `mqctl queues peek | move | purge`
+//! `mqctl queues list | show | peek | move | purge`
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
@@ -6,17 +6,21 @@ use clap::{Args, Subcommand};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 
+mod list;
 mod live_queue;
 mod move_messages;
 mod peek;
 mod purge;
+pub(crate) mod sampling;
 mod selection;
+mod show;
 
-/// Look into queues, and move or delete their messages
+/// List queues, and show, move or delete their messages
 ///
 /// These commands need no profile, no open port and no plugin.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
+  mqctl queues list prodmq                             show depths and rates
   mqctl queues peek prodmq orders.dead                 show the first messages
   mqctl queues move prodmq orders.dead --to-origin     send dead letters back")]
 pub struct QueuesArgs {
@@ -26,6 +30,8 @@ pub struct QueuesArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum QueuesCommand {
+    List(list::ListArgs),
+    Show(show::ShowArgs),
     Peek(peek::PeekArgs),
     Move(move_messages::MoveArgs),
     Purge(purge::PurgeArgs),
@@ -33,6 +39,8 @@ pub enum QueuesCommand {
 
 pub(crate) fn run(args: &QueuesArgs, context: &Context) -> Result<ExitCode> {
     match &args.command {
+        QueuesCommand::List(args) => list::run(args, context),
+        QueuesCommand::Show(args) => show::run(args, context),
         QueuesCommand::Peek(args) => peek::run(args, context),
         QueuesCommand::Move(args) => move_messages::run(args, context),
         QueuesCommand::Purge(args) => purge::run(args, context),

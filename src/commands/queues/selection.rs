@@ -1,16 +1,13 @@
 //! Finds the queue that the command line names.
 
-use std::fmt;
-
 use clap::error::ErrorKind::MissingRequiredArgument;
 use clap::{Arg, ArgMatches, Args, FromArgMatches};
-use serde::{Deserialize, Serialize};
 
 use crate::error::{ErrorKind, Failure};
 use crate::profile::errors::nearest;
+use crate::rabbitmq::queues::QueueName;
 use crate::system::units::named;
 use crate::text::printable::one_line;
-use crate::text::{Command, mqctl};
 
 /// `[NAME] QUEUE [--vhost VHOST]`. A command that changes the queue adds [`require_name`]; the
 /// others are in `NAME_IS_OPTIONAL`.
@@ -60,37 +57,6 @@ impl FromArgMatches for QueueArgs {
 /// Makes both NAME and QUEUE required, as `#[command(mut_args = require_name)]`.
 pub(super) fn require_name(argument: Arg) -> Arg {
     if argument.is_positional() { argument.required(true) } else { argument }
-}
-
-/// `Display` prints the names for a sentence, and leaves out the virtual host `/`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub(super) struct QueueName {
-    pub(super) vhost: String,
-    pub(super) name: String,
-}
-
-impl QueueName {
-    /// Returns `mqctl queues VERB` for this queue.
-    pub(super) fn command(&self, verb: &str, profile: &str, flags: &[&str]) -> Command {
-        let command = mqctl!["queues", verb, profile];
-        let vhost = [format!("--vhost={}", self.vhost)];
-
-        // Clients choose the name, which must not pass for a flag.
-        if self.name.starts_with('-') {
-            return command.args(vhost).args(flags).args(["--", &self.name]);
-        }
-        command.args([&self.name]).args(vhost).args(flags)
-    }
-}
-
-impl fmt::Display for QueueName {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "`{}`", one_line(&self.name))?;
-        if self.vhost != "/" {
-            write!(formatter, " in virtual host `{}`", one_line(&self.vhost))?;
-        }
-        Ok(())
-    }
 }
 
 /// Selects one of `queues`, which are pairs of a virtual host and a name.

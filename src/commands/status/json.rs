@@ -46,6 +46,7 @@ impl StatusReport<'_> {
             "queueStates": self.queues.states,
             "largestQueues": self.queues.largest,
             "messages": self.messages_json(),
+            "clients": self.activity(),
             "credentialsAgree": self.credentials_agree(),
             "volumes": self.volumes_json(),
         })

@@ -48,15 +48,16 @@ pub(crate) fn run(args: &StatusArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
     let credentials = credentials::to_compare(context, &release)?;
 
-    let fetch_report = || {
-        fetch::report(context, &release, &credentials.secrets, true)
-            .map_err(|error| with_next_command(error, &release))
-    };
+    let advise = |error| with_next_command(error, &release);
     if args.watch {
-        return watch(context, &|| Ok(frame(context, &fetch_report()?)));
+        return watch(context, &|| {
+            let release = discovery::renew(context, &release)?;
+            let report = fetch::report(context, &release, &credentials.secrets, true);
+            Ok(frame(context, &report.map_err(advise)?))
+        });
     }
 
-    let report = fetch_report()?;
+    let report = fetch::report(context, &release, &credentials.secrets, true).map_err(advise)?;
     frame(context, &report).print();
     Ok(report.verdict().outcome(ExitCode::Failed))
 }

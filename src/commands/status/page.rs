@@ -12,7 +12,7 @@ use crate::release::drift::DriftKind;
 use crate::release::external_service;
 use crate::release::state::PodState;
 use crate::release::verdict::{self, Verdict};
-use crate::system::units::count;
+use crate::system::units::{count, format_rate};
 use crate::text::printable::one_line;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output::{format_age, format_bytes};
@@ -162,6 +162,14 @@ impl StatusReport<'_> {
         ];
         if let Some(largest) = self.queues.describe_largest() {
             facts.push(fact("largest", largest));
+        }
+        if let Some(activity) = self.activity() {
+            let connections = count(activity.connections, "connection");
+            let [incoming, outgoing] = [activity.published, activity.delivered].map(format_rate);
+            facts.push(fact(
+                "clients",
+                format!("{connections}   in {incoming}/s   out {outgoing}/s"),
+            ));
         }
         facts.push(fact("credentials", self.credentials()));
         facts.push(fact("last backup", self.last_backup.text(name)));

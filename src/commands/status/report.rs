@@ -7,6 +7,7 @@ use super::queues::Queues;
 use crate::kube::objects::Service;
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::traffic::Activity;
 use crate::release::drift::Difference;
 use crate::release::finding::Finding;
 use crate::release::helm_records::HelmRecords;
@@ -54,6 +55,16 @@ pub(super) enum Phase {
 }
 
 impl StatusReport<'_> {
+    /// The sum of the running brokers. `None` unless each of them has reported its part.
+    pub(super) fn activity(&self) -> Option<Activity> {
+        let parts: Option<Vec<Activity>> = self.running().map(|broker| broker.activity).collect();
+        parts?.into_iter().reduce(|sum, part| Activity {
+            connections: sum.connections + part.connections,
+            published: sum.published + part.published,
+            delivered: sum.delivered + part.delivered,
+        })
+    }
+
     pub(super) fn verdict(&self) -> Verdict {
         Verdict::new(!self.problems.is_empty(), &self.failed)
     }

@@ -35,6 +35,7 @@ mod volume_claim;
 #[serde(default, rename_all = "camelCase")]
 pub struct Metadata {
     pub name: String,
+    pub namespace: String,
     pub uid: String,
     pub resource_version: String,
     pub generation: u64,
@@ -76,6 +77,7 @@ pub struct Condition {
 #[serde(default)]
 pub struct Owner {
     pub kind: String,
+    pub name: String,
 }
 
 pub fn labels_with_value<'a>(labels: &'a BTreeMap<String, String>, value: &str) -> Vec<&'a str> {

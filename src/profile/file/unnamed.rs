@@ -13,7 +13,10 @@ use crate::ui::output;
 const NAME_IS_OPTIONAL: &[&str] = &[
     "bundle",
     "check",
+    "clients list",
     "connect",
+    "queues list",
+    "queues show",
     "credentials show",
     "credentials verify",
     "definitions export",

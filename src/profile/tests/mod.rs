@@ -88,6 +88,7 @@ fn two_lines_are_a_valid_profile() {
             values: Map::new(),
             shortcuts: Vec::new(),
             has_version: false,
+            doctor: super::exemptions::Exemptions::default(),
             timeouts: Timeouts {
                 install: Duration::from_secs(600),
                 boot: Duration::from_secs(600)

@@ -112,6 +112,7 @@ pub(super) fn check(
         values,
         shortcuts,
         timeouts: file.timeouts.clone(),
+        doctor: file.doctor.clone(),
         warnings: Vec::new(),
         discovered: None,
     };

@@ -19,6 +19,7 @@ use super::users::RawUser;
 use super::{DEFAULT_REPLICAS, MAX_REPLICAS, expose, shortcuts, users};
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
+use crate::profile::exemptions::Exemptions;
 use crate::profile::exposure::Exposure;
 use crate::profile::schema::{DNS_LABEL, DNS_NAME, EMBEDDED_CHART, FILE_PATH, NOT_BLANK};
 use crate::profile::{FORMAT, Storage, Timeouts};
@@ -135,6 +136,10 @@ pub(crate) struct RawProfile<'a> {
     /// Time limits, 1s to 24h.
     #[schemars(with = "Option<Timeouts>")]
     pub(super) timeouts: Timeouts,
+
+    /// Exceptions from the warnings of `mqctl doctor` about applications.
+    #[schemars(with = "Option<Exemptions>")]
+    pub(super) doctor: Exemptions,
 }
 
 impl<'a> RawProfile<'a> {
@@ -168,6 +173,7 @@ impl<'a> RawProfile<'a> {
             definitions: top.file("definitions", path, errors),
             values: top.mapping("values", errors),
             timeouts: read_timeouts(&top, errors),
+            doctor: read_exemptions(&top, errors),
         }
     }
 }
@@ -216,6 +222,13 @@ fn read_timeouts(top: &Section<'_>, errors: &mut Diagnostics) -> Timeouts {
     let [install, boot] = ["install", "boot"]
         .map(|key| section.parsed(key, TIME, parse_timeout, errors).unwrap_or(Timeouts::DEFAULT));
     Timeouts { install, boot }
+}
+
+fn read_exemptions(top: &Section<'_>, errors: &mut Diagnostics) -> Exemptions {
+    let section = top.section::<Exemptions>("doctor", errors);
+    let [ignore_queues, ignore_exchanges] = ["ignoreQueues", "ignoreExchanges"]
+        .map(|key| section.words(key, errors).into_iter().flatten().map(str::to_owned).collect());
+    Exemptions { ignore_queues, ignore_exchanges }
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, ParseError> {

@@ -1,7 +1,7 @@
 %% The client connections of all protocols, on all running brokers.
 -module(mqctl_clients).
 
--export([list/1, addresses/1, is_selected/2]).
+-export([list/1, addresses/1, is_selected/2, text/1]).
 
 
 %% Each pair of user and virtual host that has a connection. They are the elements 11 and 4 of the record
@@ -47,5 +47,6 @@ port(Port) when is_integer(Port) -> Port;
 port(_Unknown) -> null.
 
 
+-spec text(binary() | atom() | string()) -> binary().
 text(Value) ->
     mqctl_text:from_bytes(rabbit_data_coercion:to_binary(Value)).

@@ -5,7 +5,7 @@
 -module(mqctl_queues).
 
 -export([list/1, report/2, all/0, shared/0, streams/0, type/1, names/1, title/1, members/1, current/1, declared_size/1, counts/1]).
--export([is_impaired/2, has_opened_files/1]).
+-export([is_impaired/2, has_opened_files/1, roles/1]).
 
 -type queue() :: tuple().
 
@@ -27,10 +27,7 @@ report(Selection, WithCounts) ->
     Connected = [ Broker || Broker <- Brokers, lists:member(Broker, [node() | nodes()]) ],
     Replies = lists:zip(Connected, erpc:multicall(Connected, rabbit, is_running, [], 3000)),
     Pids = [ Pid || Pid <- lists:map(fun amqqueue:get_pid/1, Queues), is_pid(Pid) ],
-    Processes = maps:from_list([ {Broker, Found}
-                                 || {Broker, {ok, true}} <- Replies,
-                                    Found <- [mqctl_errors:or_null(fun() -> processes_on(Broker, Pids, Vhosts) end)],
-                                    Found =/= null ]),
+    Processes = processes_of([ Broker || {Broker, {ok, true}} <- Replies ], Pids, Vhosts),
 
     Selected = [ {Queue, Members}
                  || Queue <- candidates(Selection, Queues, Processes),
@@ -47,6 +44,14 @@ report(Selection, WithCounts) ->
      }.
 
 
+%% The role of each member of one queue.
+-spec roles(queue()) -> [{node(), leader | follower | joining | down}].
+roles(Queue) ->
+    Pids = [ Pid || Pid <- [amqqueue:get_pid(Queue)], is_pid(Pid) ],
+    {_Size, Roles} = member_states(type(Queue), Queue, processes_of([node() | nodes()], Pids, [])),
+    Roles.
+
+
 %% A classic queue whose process runs lacks nothing, and a cluster can have very many of them.
 candidates(all, Queues, _Processes) ->
     Queues;
@@ -54,6 +59,14 @@ candidates(impaired, Queues, Processes) ->
     Alive = lists:foldl(fun maps:merge/2, #{}, [ Pids || #{alive := Pids} <- maps:values(Processes) ]),
     Rows = lists:zip3(Queues, lists:map(fun amqqueue:get_type/1, Queues), lists:map(fun amqqueue:get_pid/1, Queues)),
     [ Queue || {Queue, Type, Pid} <- Rows, Type =/= rabbit_classic_queue orelse not is_map_key(Pid, Alive) ].
+
+
+%% Leaves out the brokers that do not answer.
+processes_of(Brokers, Pids, Vhosts) ->
+    maps:from_list([ {Broker, Found}
+                     || Broker <- Brokers,
+                        Found <- [mqctl_errors:or_null(fun() -> processes_on(Broker, Pids, Vhosts) end)],
+                        Found =/= null ]).
 
 
 processes_on(Broker, Pids, Vhosts) ->

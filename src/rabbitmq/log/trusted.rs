@@ -96,7 +96,7 @@ static ERROR_ON_CHANNEL: LazyLock<Regex> =
 /// The first line of an error that ends a connection or a channel.
 static REFUSAL: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
-        r"^(Channel error on|Error on AMQP|closing AMQP) connection [^(]*\((.*, user: '(?<user>[^']*)')?.*:$",
+        r"^(Channel error on|Error on AMQP|closing AMQP) connection [^(]*\((\[?(?<address>[0-9a-fA-F.:]+)\]?:[0-9]+ -> )?(.*, user: '(?<user>[^']*)')?.*:$",
     )
 });
 /// The words before the reason of such an error.
@@ -139,6 +139,8 @@ pub(crate) struct Complaint {
     pub(crate) is_refusal: bool,
     /// The user of that connection, only to be quoted.
     pub(crate) user: Option<String>,
+    /// The address of that connection. It stands before any text from the client.
+    pub(crate) address: Option<String>,
     /// Begins with words of the broker. The rest may come from a client.
     pub(crate) text: String,
 }
@@ -275,8 +277,9 @@ impl<'a> Event<'a> {
             && let Some(heading) = REFUSAL.captures(first.message)
         {
             let user = heading.name("user").map(|user| user.as_str().to_owned());
+            let address = heading.name("address").map(|address| address.as_str().to_owned());
             let text = OPERATION.replace(reason.message, "").into_owned();
-            return Some(Complaint { stamp, is_refusal: true, user, text });
+            return Some(Complaint { stamp, is_refusal: true, user, address, text });
         }
 
         // Mnesia prints past the logger.
@@ -286,6 +289,7 @@ impl<'a> Event<'a> {
             stamp,
             is_refusal: false,
             user: None,
+            address: None,
             text: self.heading().to_owned(),
         })
     }

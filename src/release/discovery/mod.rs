@@ -55,6 +55,15 @@ pub(crate) fn load(context: &Context, name: Option<&str>) -> Result<Release> {
     describe(context, workload)
 }
 
+/// For a command that reads again and again: the pod of a Deployment gets a new name when it is
+/// replaced.
+pub(crate) fn renew(context: &Context, release: &Release) -> Result<Release> {
+    if !release.profile.is_deployment() {
+        return Ok(release.clone());
+    }
+    load(context, Some(&format!("{}/{}", release.target.namespace, release.target.release)))
+}
+
 /// Lists the namespace of `--namespace`, or else all that the user may read.
 pub(crate) fn list(context: &Context) -> Result<Workloads> {
     list_in(context, context.globals.namespace.as_deref())

@@ -102,6 +102,22 @@ impl CommandRunner {
         }
     }
 
+    /// Like `remember`, for a value from calls whose answers contain much that is not the release's.
+    /// These calls are not recorded, and no other call may run meanwhile.
+    pub(crate) fn remember_only<T>(&self, name: &str, read: impl FnOnce() -> T) -> T
+    where
+        T: Serialize + DeserializeOwned + Default,
+    {
+        if self.is_replaying() {
+            return self.remember(name, T::default());
+        }
+
+        let mode = std::mem::take(&mut *self.mode());
+        let value = read();
+        *self.mode() = mode;
+        self.remember(name, value)
+    }
+
     /// Returns the answer to a call from the recording that is replayed, or else from `run`.
     pub(super) fn answer(
         &self,

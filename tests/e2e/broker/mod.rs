@@ -177,6 +177,14 @@ fn queues(caller: &Caller<'_>) {
     let clients = client.held_while(|| caller.call(Function::ListClients, json!({})));
     assert_eq!(clients, json!([{"user": "user", "vhost": "/"}]));
 
+    let parts = ["connections", "consumers", "pending", "links", "usage"];
+    let query = json!({"milliseconds": 10, "queues": {"named": "quorum"}, "parts": parts});
+    let sample = client.held_while(|| caller.call(Function::SampleTraffic, query.clone()));
+    assert_eq!(sample["queues"][0]["counts"]["ready"], 5, "{sample}");
+    assert_eq!(sample["connections"]["clients"][0]["client"]["user"], "user", "{sample}");
+    let stranger = json!({"clients": [{"address": "", "user": "other"}], "reason": "test"});
+    assert_eq!(client.held_while(|| caller.call(Function::CloseConnections, stranger.clone())), 0);
+
     let cluster = caller.call(Function::ListQueues, json!({"withCounts": true}));
     let summary = |queue: &Value| {
         json!([queue["name"], queue["type"], queue["leader"], queue["counts"].is_object()])

@@ -8,9 +8,11 @@
 //! 5. Now that mqctl says healthy, a client publishes and consumes through every broker. The ledger
 //!    must match, except for the loss that mqctl has announced.
 //!
-//! To add a fault, add a row to a file in `faults/`. The soak draws from the same rows.
+//! To add a fault, add a row to a file in `faults/`. The soak draws from the same rows. The faults
+//! of clients have their own table in `applications/`, because the brokers stay healthy.
 
 pub(crate) mod advice;
+mod applications;
 mod faults;
 mod ledger;
 mod release;
@@ -30,7 +32,7 @@ type Idle = Arc<Mutex<Vec<Release>>>;
 
 pub(crate) fn tests() -> Vec<Test> {
     let mut pools: Vec<(Setup, Idle)> = Vec::new();
-    let mut tests = Vec::new();
+    let mut tests = applications::tests();
     for fault in faults::all() {
         let known = pools.iter().find(|(setup, _)| *setup == fault.setup);
         let idle = known.map(|(_, idle)| Arc::clone(idle)).unwrap_or_default();

@@ -13,10 +13,13 @@ pub(crate) const DOCTOR: [&str; 4] = ["doctor", NAME, "-o", "json"];
 const LIMIT: Duration = Duration::from_secs(300);
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Returns the errors and warnings of a report, without their consequences.
+/// Returns the errors and warnings of a report, without their consequences. Those about
+/// applications are left out, because most tests fill queues that have no consumer.
 fn serious(report: &Value) -> impl Iterator<Item = &Value> {
     let findings = report["findings"].as_array().expect("findings");
-    findings.iter().filter(|finding| finding["severity"] != "information")
+    findings.iter().filter(|finding| {
+        finding["severity"] != "information" && finding["layer"] != "applications"
+    })
 }
 
 /// Returns the errors and warnings without the forecasts, which the defaults of some charts always

@@ -319,6 +319,17 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Cookie
         | ErrorCode::CredPvc
         | ErrorCode::Split
+        | ErrorCode::NoConsumer
+        | ErrorCode::Backlog
+        | ErrorCode::Unacked
+        | ErrorCode::Redelivery
+        | ErrorCode::DeadLetters
+        | ErrorCode::Dropped
+        | ErrorCode::Unroutable
+        | ErrorCode::Leak
+        | ErrorCode::Churn
+        | ErrorCode::LoginRefused
+        | ErrorCode::LinkDown
         | ErrorCode::Partition
         | ErrorCode::NodeLost
         | ErrorCode::NodeWarning

@@ -26,6 +26,7 @@ pub fn given(state: &str) -> World {
         "queues that do not run" => recover::queues::given("stopped-processes"),
         "a broker with a classic queue" => recover::replace::whole(),
         "dead letters" => crate::messages::with_dead_letters(),
+        "misbehaving applications" => crate::applications::misbehaving(),
         "a damaged file" => recover::damaged_files::damaged("quorum-wal"),
         "an interrupted rotation" => interrupted_rotation(),
         "a user with a binding" => credentials::bindings::applied(running()),

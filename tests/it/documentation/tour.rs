@@ -29,6 +29,7 @@ pub fn world() -> World {
         for count in ["queues", "leaders", "ready", "unacked"] {
             answer[count] = json!(0);
         }
+        answer["activity"] = json!({"connections": 0, "published": 0, "delivered": 0});
         world.chart(&format!("answer.{pod}"), &answer);
         let mut status = objects::running(true);
         status["hostIP"] = json!("127.0.0.1");

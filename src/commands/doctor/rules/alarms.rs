@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::applications::usage;
 use crate::chart::settings::{self, Place, Setting};
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
@@ -54,7 +55,11 @@ fn finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Find
             "the brokers restart one by one; the alarm also ends if consumers drain the queues",
         )
     };
-    finding.subjects(pods).evidence_lines(measurements).fix(fix)
+    let finding = finding.subjects(pods).evidence_lines(measurements).fix(fix);
+    match brokers.first() {
+        Some(broker) => usage::explain(finding, snapshot, broker, resource),
+        None => finding,
+    }
 }
 
 /// `420Mi used, the alarm begins at 245Mi`

@@ -1,5 +1,6 @@
 //! Findings from the known messages in the logs of running brokers, and in the events of nodes.
 
+use super::applications::blame;
 use crate::commands::doctor::finding::{Finding, Layer};
 use crate::commands::doctor::remedy;
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, duration, names};
@@ -7,7 +8,9 @@ use crate::commands::recover::evidence::last_run;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
 use crate::rabbitmq::log::trusted::{self, Complaint};
-use crate::release::catalogue::{self, Match, Origin};
+use crate::rabbitmq::traffic::ClientId;
+use crate::release::catalogue::{self, Match, Name, Origin};
+use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
 
 /// Seconds for which a message counts. A problem that still exists is logged again.
@@ -20,6 +23,7 @@ const LONGEST_QUOTE: usize = 300;
 struct Occurrence<'a> {
     broker: &'a BrokerSnapshot,
     user: Option<String>,
+    address: Option<String>,
     found: Match,
 }
 
@@ -38,8 +42,11 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
     let of_rules = findings.len();
     for group in &groups {
         let Occurrence { broker, found, .. } = &group[0];
-        let confirmed =
-            findings[..of_rules].iter_mut().find(|(_, finding)| finding.code == found.message.code);
+        let code = found.message.code;
+        let confirmed = findings[..of_rules].iter_mut().find(|(_, finding)| {
+            finding.code == code
+                || (finding.code, code) == (ErrorCode::LoginRefused, ErrorCode::CredPvc)
+        });
 
         match (found.message.origin, confirmed) {
             (Origin::State, Some((_, finding))) => {
@@ -63,29 +70,54 @@ fn occurrences<'a>(snapshot: &Snapshot, broker: &'a BrokerSnapshot) -> Vec<Occur
     };
 
     let mut occurrences = Vec::new();
-    for Complaint { stamp, is_refusal, user, text } in trusted::complaints(log) {
-        let is_recent = last_run::time(&stamp).is_some_and(|time| snapshot.now.0 - time.0 < RECENT);
-        let origins = match (is_refusal, is_recent) {
+    for Complaint { stamp, is_refusal, user, address, text } in trusted::complaints(log) {
+        let origins = match (is_refusal, is_recent(&stamp, snapshot.now)) {
             (true, true) => vec![Origin::Client],
             (true, false) => Vec::new(),
             (false, true) => [losses, &[Origin::Broker]].concat(),
             (false, false) => losses.to_vec(),
         };
         if let Some(found) = catalogue::find_at_start(&origins, &text) {
-            occurrences.push(Occurrence { broker, user, found });
+            occurrences.push(Occurrence { broker, user, address, found });
         }
     }
 
     // The reason of a crash is in the middle of its report. It is only quoted, and decides nothing.
     for error in events::errors(log) {
         let found = catalogue::find(&[Origin::State], &[error]);
-        occurrences.extend(found.map(|found| Occurrence { broker, user: None, found }));
+        occurrences.extend(found.map(|found| Occurrence {
+            broker,
+            user: None,
+            address: None,
+            found,
+        }));
     }
     occurrences
 }
 
+fn is_recent(stamp: &str, now: Timestamp) -> bool {
+    last_run::time(stamp).is_some_and(|time| now.0 - time.0 < RECENT)
+}
+
+/// The recent refusals in the log of one broker, each with the address of its client.
+pub(crate) fn refusals(log: &str, now: Timestamp) -> impl Iterator<Item = (String, String)> {
+    let complaints = trusted::complaints(log).into_iter();
+    complaints
+        .filter(move |complaint| is_recent(&complaint.stamp, now))
+        .filter_map(|complaint| Some((complaint.address?, complaint.text)))
+}
+
+/// One entry for each recent login with a wrong user name or password.
+pub(crate) fn refused_logins(log: &str, now: Timestamp) -> impl Iterator<Item = ClientId> {
+    refusals(log, now).filter_map(|(address, reason)| {
+        let captures = Name::WrongPassword.pattern().captures(&reason)?;
+        let is_of_broker = reason.starts_with(&captures[0]);
+        is_of_broker.then(|| ClientId { address, user: captures["user"].to_owned() })
+    })
+}
+
 fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
-    let Occurrence { broker, user, found } = &group[group.len() - 1];
+    let Occurrence { broker, user, found, .. } = &group[group.len() - 1];
     let message = found.message;
 
     let mut pods: Vec<&str> = group.iter().map(|occurrence| occurrence.broker.name()).collect();
@@ -99,11 +131,18 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
     }
     let quote: String = found.line.chars().take(LONGEST_QUOTE).collect();
 
+    let mut clients = Vec::new();
+    for Occurrence { address, user, .. } in group {
+        let user = user.clone().unwrap_or_default();
+        clients.extend(address.clone().map(|address| ClientId { address, user }));
+    }
+
     let new = if message.minor { Finding::information } else { Finding::warning };
     new(message.code, found.cause())
         .subjects(pods)
         .evidence(format!("log of {}: {quote}", broker.name()))
         .evidence(frequency)
+        .evidence_lines(blame(snapshot, "client:", clients.iter().collect()))
         .fix(remedy::fix(found, snapshot, broker))
         .risk(&message.risk)
 }

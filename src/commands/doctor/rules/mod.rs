@@ -4,10 +4,13 @@ use super::finding::{Finding, Layer};
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use super::without_profile;
 use crate::error::code::ErrorCode;
-use Rule::{Broker, Forecast, Release, Several};
+use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
+use Rule::{Application, Broker, Forecast, Queue, Release, Several};
+use applications::{backlog, connections, consumers, links, losses};
 
 mod access;
 mod alarms;
+mod applications;
 mod boot;
 mod broker;
 mod certificate;
@@ -21,7 +24,7 @@ mod force_boot;
 mod helm;
 mod image;
 mod lint;
-mod logged;
+pub(crate) mod logged;
 mod not_ready;
 mod operator;
 mod queues;
@@ -39,6 +42,10 @@ pub enum Rule {
     Release(fn(&Snapshot) -> Option<Finding>),
     /// Examines the whole release, and may find several problems.
     Several(fn(&Snapshot) -> Vec<Finding>),
+    /// Examines one queue that the profile does not exempt.
+    Queue(fn(&Snapshot, &QueueTraffic) -> Option<Finding>),
+    /// Examines the clients that have the same workload and user.
+    Application(fn(&Snapshot, &[&ClientId]) -> Option<Finding>),
     /// Predicts problems with these codes from the objects of a running release. Each lint rule
     /// names its source.
     Forecast(&'static [ErrorCode]),
@@ -109,6 +116,20 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Access, Several(deprecated::denied_to_clients)),
     (Layer::Access, Several(certificate::refused_by_clients)),
     (Layer::Access, Forecast(&[ErrorCode::DistOpen])),
+    (Layer::Applications, Queue(consumers::unacknowledged)),
+    (Layer::Applications, Queue(consumers::redelivery)),
+    (Layer::Applications, Several(links::stopped)),
+    (Layer::Applications, Queue(backlog::no_consumer)),
+    (Layer::Applications, Queue(backlog::slow_consumers)),
+    (Layer::Applications, Queue(backlog::dead_letters)),
+    (Layer::Applications, Queue(losses::length_limit)),
+    (Layer::Applications, Release(losses::delivery_limit)),
+    (Layer::Applications, Several(losses::unroutable)),
+    (Layer::Applications, Several(losses::without_culprit)),
+    (Layer::Applications, Application(connections::leak)),
+    (Layer::Applications, Application(connections::churn)),
+    (Layer::Applications, Release(connections::earlier_churn)),
+    (Layer::Applications, Application(connections::refused_logins)),
     (Layer::Deletion, Broker(deletion::stuck_pod)),
     (Layer::Deletion, Broker(deletion::deleted_claim)),
     (Layer::Deletion, Release(operator::owned_claims)),
@@ -147,6 +168,8 @@ impl Rule {
                 .collect(),
             Release(rule) => rule(snapshot).into_iter().collect(),
             Several(rule) => rule(snapshot),
+            Queue(rule) => applications::of_queues(snapshot, *rule),
+            Application(rule) => connections::of_applications(snapshot, *rule),
             Forecast(codes) => lint::forecasts(snapshot, codes),
         }
     }

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::commands::queues::live_queue::ask;
-use crate::commands::queues::selection::QueueName;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
 use crate::engine::report::Finding;
@@ -16,6 +15,7 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::broker::Function;
 use crate::rabbitmq::messages::{Cause, MoveResult, Obstacle};
+use crate::rabbitmq::queues::QueueName;
 use crate::system::units::count;
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};

@@ -1,0 +1,204 @@
+//! `mqctl clients close NAME`
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::{ArgGroup, Args};
+use serde_json::json;
+
+use crate::context::Context;
+use crate::engine::{Plan, Step};
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::profile::Release;
+use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::traffic::{ClientId, Flow, Part, QueueSelection, Traffic, TrafficQuery};
+use crate::release::applications::{Addresses, Applications};
+use crate::release::discovery;
+use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use crate::system::units::{count, named};
+use crate::text::{Command, mqctl, text};
+
+/// The plan lists this many applications, and as many queues for each effect.
+const MOST_LINES: usize = 10;
+
+/// Close the connections of a pod or a user
+///
+/// RabbitMQ delivers their unacknowledged messages again, and deletes their exclusive queues. The
+/// plan names both. Most clients connect again at once.
+///
+/// With several flags, a connection must match all of them. This command cuts off clients, so it
+/// needs the name of the release: at the prompt, or with --confirm.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("clients").required(true).multiple(true))]
+#[command(after_help = "\
+Examples:
+  mqctl clients close prodmq --pod shop/mailer-7d9f-x2k     free the messages that it holds
+  mqctl clients close prodmq --user report                  disconnect one user")]
+pub struct CloseArgs {
+    /// Name of a profile, or of a release in the cluster
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Select this pod (repeatable; default: all)
+    #[arg(long, value_name = "[NAMESPACE/]POD", group = "clients")]
+    pub pod: Vec<String>,
+    /// Select this user (default: all)
+    #[arg(long, value_name = "USER", group = "clients")]
+    pub user: Option<String>,
+    /// Select this address, for a client that is no pod (repeatable; default: all)
+    #[arg(long, value_name = "IP", group = "clients")]
+    pub address: Vec<String>,
+}
+
+/// The command that closes these clients, which have the same application and user.
+pub(crate) fn command(name: &str, addresses: &Addresses, clients: &[&ClientId]) -> Command {
+    let mut command = mqctl!["clients", "close", name];
+    for ClientId { address, .. } in clients {
+        command = match addresses.pod(address) {
+            Some(pod) => command.args(["--pod", pod]),
+            None => command.args([format!("--address={address}")]),
+        };
+    }
+    command.args([format!("--user={}", clients[0].user)])
+}
+
+pub(super) fn run(args: &CloseArgs, context: &Context) -> Result<ExitCode> {
+    let release = discovery::load(context, args.name.as_deref())?;
+    context.require_tools_for(&release.target)?;
+    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+
+    let query = TrafficQuery {
+        window: Duration::ZERO,
+        queues: QueueSelection::Notable,
+        parts: &[Part::Connections, Part::Consumers, Part::Pending],
+    };
+    let make_plan = || {
+        let applications = Applications::fetch(context, &release, &query)?;
+        let clients = select(args, &release, &applications)?;
+        Ok(plan(&release, &state, &applications, &clients))
+    };
+    context.run_renewable_plan(&make_plan()?, &mut SecretStore::default(), Some(&make_plan))
+}
+
+fn select<'a>(
+    args: &CloseArgs,
+    release: &Release,
+    applications: &'a Applications,
+) -> Result<Vec<&'a ClientId>, Failure> {
+    let Applications { traffic, addresses, .. } = applications;
+    let refusal = |message: String| {
+        Failure::before_changes(ErrorKind::Usage, message).hint(mqctl![
+            "clients",
+            "list",
+            release.profile.name,
+            "--pods"
+        ])
+    };
+
+    let connected = traffic.clients.iter().filter(|(_, client)| client.connections > 0);
+    let mut clients: Vec<&ClientId> = connected.map(|(id, _)| id).collect();
+
+    let mut pods = BTreeSet::new();
+    for wanted in &args.pod {
+        let mut matching = applications.pods(&clients);
+        matching.retain(|pod| pod == wanted || pod.ends_with(&format!("/{wanted}")));
+        if matching.len() > 1 {
+            return Err(refusal(format!("several pods have this name: {}", matching.join(", "))));
+        }
+        pods.extend(matching);
+    }
+
+    clients.retain(|ClientId { address, user }| {
+        (args.pod.is_empty() || addresses.pod(address).is_some_and(|pod| pods.contains(pod)))
+            && (args.address.is_empty() || args.address.contains(address))
+            && args.user.as_ref().is_none_or(|wanted| wanted == user)
+    });
+    if clients.is_empty() {
+        let wanted = [&args.pod, &args.address, args.user.as_slice()].concat();
+        let mut message = format!("no connection matches `{}`", named(&wanted));
+        if !args.pod.is_empty() && !addresses.is_complete {
+            message += ", and mqctl cannot list the pods of all namespaces";
+        }
+        return Err(refusal(message));
+    }
+    Ok(clients)
+}
+
+fn plan(
+    release: &Release,
+    state: &ClusterState,
+    applications: &Applications,
+    clients: &[&ClientId],
+) -> Plan {
+    let traffic = &applications.traffic;
+    let connections = traffic.sum(clients, |client| client.connections);
+
+    let cut_off = applications.describe(clients.iter().copied());
+    let mut effects =
+        shortened(cut_off.iter().map(|client| format!("cuts off {client}")).collect());
+    effects.extend(effects_on_messages(traffic, clients));
+
+    let mut step = Step::destroys("close connections", count(connections, "connection"))
+        .effects(effects)
+        .done("connections closed");
+    let input = json!({"clients": clients, "reason": "closed by `mqctl clients close`"});
+    for pod in &applications.brokers {
+        step = step.run(Function::CloseConnections.with(input.clone()).op(&release.target, pod));
+    }
+
+    let silent = applications.failed.iter().map(|failed| {
+        format!("`{}` failed, so the connections to that broker stay open", failed.read).into()
+    });
+    let list = mqctl!["clients", "list", release.profile.name];
+    Plan {
+        warnings: silent.collect(),
+        next_steps: vec![text!["the clients may connect again.   ", list]],
+        // No object changes, and a client must be closed during an upgrade too.
+        lease: None,
+        ..Plan::new("clients close", release, state, vec![step])
+    }
+}
+
+fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> Vec<String> {
+    let is_closed =
+        |client: &Option<ClientId>| client.as_ref().is_some_and(|id| clients.contains(&id));
+
+    let mut losses = Vec::new();
+    let mut redeliveries = Vec::new();
+    for (name, queue) in traffic.queues.iter().filter(|(_, queue)| !queue.is_stream()) {
+        let flows: Vec<&Flow> = queue.flows.iter().filter(|flow| is_closed(&flow.client)).collect();
+        let consumers: usize = flows.iter().map(|flow| flow.consumers).sum();
+        let held: u64 = flows.iter().map(|flow| flow.held).sum();
+        let loses_all_consumers =
+            consumers > 0 && queue.counts.is_none_or(|counts| counts.consumers <= consumers);
+
+        if is_closed(&queue.owner) || (queue.auto_delete && loses_all_consumers) {
+            let messages = count(queue.messages(), "message");
+            losses.push(format!("deletes the temporary queue {name} with {messages}"));
+        } else if held > 0 || consumers > 0 {
+            let mut line = format!("gives {} back to {name}", count(held, "message"));
+            if queue.kind == "quorum" {
+                line += "; that counts against its delivery limit";
+            }
+            redeliveries.push(line);
+        }
+    }
+
+    let uncommitted = traffic.sum(clients, |client| client.uncommitted);
+    if uncommitted > 0 {
+        losses
+            .insert(0, format!("discards {} in open transactions", count(uncommitted, "message")));
+    }
+    [shortened(losses), shortened(redeliveries)].concat()
+}
+
+fn shortened(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > MOST_LINES {
+        let others = lines.drain(MOST_LINES..).count();
+        lines.push(format!("and the same for {others} more"));
+    }
+    lines
+}

@@ -1,0 +1,199 @@
+//! `mqctl clients list NAME`
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use clap::Args;
+use serde_json::{Value, json};
+
+use crate::commands::doctor::rules::logged;
+use crate::commands::queues::sampling::SamplingArgs;
+use crate::commands::status::watch::Frame;
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::kube::kubectl;
+use crate::profile::Release;
+use crate::rabbitmq::log::trusted::LOG_LINES;
+use crate::rabbitmq::traffic::{Client, ClientId, Counter, Part, QueueSelection, TrafficQuery};
+use crate::release::applications::Applications;
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::{count, format_number, format_rate, named};
+use crate::ui::page::{Page, Table};
+
+/// Fewer idle connections are no note, because each publisher that waits has one.
+const NOTABLE_IDLE: usize = 10;
+
+/// List the connections by application
+///
+/// Groups the connections of all protocols by workload and user. `in/s` counts what an application
+/// publishes, and `out/s` what it receives. An idle connection has no consumer, and has passed no
+/// message during the sample.
+///
+/// Exit code 69 means that a broker did not answer, so the list is incomplete.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl clients list prodmq            one row for each workload
+  mqctl clients list prodmq --pods     one row for each pod")]
+pub struct ListArgs {
+    /// Name of a profile, or of a release in the cluster
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Show one row for each pod
+    #[arg(long)]
+    pub pods: bool,
+    #[command(flatten)]
+    pub sampling: SamplingArgs,
+}
+
+pub(super) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
+    let query = TrafficQuery {
+        window: args.sampling.sample,
+        queues: QueueSelection::None,
+        parts: &[Part::Connections, Part::Consumers],
+    };
+
+    args.sampling.show(context, args.name.as_deref(), &|release| {
+        let mut applications = Applications::fetch(context, release, &query)?;
+        if applications.traffic.count(Counter::RefusedLogins).total > 0 {
+            let refused = fetch_refused_logins(context, release, &applications.brokers)?;
+            applications.traffic.add_logged_refusals(refused);
+        }
+
+        let frame = if context.json() {
+            Frame::Json(to_json(args, release, &applications))
+        } else {
+            Frame::Page(page(args, release, &applications))
+        };
+        Ok((frame, applications.exit_code()))
+    })
+}
+
+fn fetch_refused_logins(
+    context: &Context,
+    release: &Release,
+    pods: &[String],
+) -> Result<Vec<ClientId>> {
+    let call = kubectl::logs(&release.target, Some(LOG_LINES));
+    let logs = context.tools.run(&call, &SecretStore::default())?;
+    let now = Timestamp(context.now().as_second());
+
+    let mut refused = Vec::new();
+    for pod in pods {
+        let log = kubectl::container_lines(&logs.stdout, pod, &release.target.container);
+        refused.extend(logged::refused_logins(&log, now));
+    }
+    Ok(refused)
+}
+
+/// `None` if the rates are unknown.
+fn measured(args: &ListArgs, applications: &Applications, rate: f64) -> Option<f64> {
+    args.sampling.measured(rate).filter(|_| !applications.traffic.lacks_statistics)
+}
+
+fn to_json(args: &ListArgs, release: &Release, applications: &Applications) -> Value {
+    let mut clients = Vec::new();
+    for (ClientId { address, user }, client) in &applications.traffic.clients {
+        let mut entry = json!(client);
+        entry["application"] = json!(applications.addresses.application(address));
+        entry["pod"] = json!(applications.addresses.pod(address));
+        entry["address"] = json!(address);
+        entry["user"] = json!(user);
+        entry["inPerSecond"] = json!(measured(args, applications, client.published_per_second));
+        entry["outPerSecond"] = json!(measured(args, applications, client.delivered_per_second));
+        clients.push(entry);
+    }
+
+    json!({
+        "apiVersion": "mqctl/v1",
+        "kind": "ClientList",
+        "target": release.target,
+        "clients": clients,
+        "failedReads": applications.failed,
+    })
+}
+
+fn page(args: &ListArgs, release: &Release, applications: &Applications) -> Page {
+    let Applications { traffic, addresses, .. } = applications;
+    let connections: usize = traffic.clients.values().map(|client| client.connections).sum();
+    let mut page = Page::new();
+    page.line(format!("{}     {}", release.target.headline(), count(connections, "connection")));
+
+    let mut groups: Vec<_> = applications.group(traffic.clients.keys()).into_values().collect();
+    if args.pods {
+        groups = groups.into_iter().flatten().map(|client| vec![client]).collect();
+    }
+    groups.sort_by_key(|group| Reverse(traffic.sum(group, |client| client.connections)));
+
+    if !groups.is_empty() {
+        let headings =
+            ["application", "user", "pods", "connections", "channels", "in/s", "out/s", "note"];
+        let mut rows = vec![headings.map(str::to_owned)];
+        rows.extend(groups.iter().map(|group| row(args, applications, group)));
+        page.blank();
+        page.table(Table::new(rows).align_right(2..7).indent(2).gap(2));
+    }
+
+    let mut remarks: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for ClientId { address, .. } in traffic.clients.keys() {
+        if let Some(remark) = addresses.source(address).remark() {
+            remarks.entry(remark).or_default().push(address.clone());
+        }
+    }
+    for (remark, mut addresses) in remarks {
+        addresses.dedup();
+        page.line(format!("{}: {remark}", named(&addresses)));
+    }
+
+    page.append(applications.gaps());
+    page
+}
+
+fn row(args: &ListArgs, applications: &Applications, group: &[&ClientId]) -> [String; 8] {
+    let Applications { traffic, addresses, .. } = applications;
+    let ClientId { address, user } = group[0];
+    let pods = applications.pods(group);
+    let rate = |of: fn(&Client) -> f64| {
+        measured(args, applications, traffic.sum(group, of)).map_or("-".to_owned(), format_rate)
+    };
+
+    [
+        match pods.as_slice() {
+            [pod] if args.pods => (*pod).to_owned(),
+            _ => addresses.application(address),
+        },
+        user.clone(),
+        if pods.is_empty() { "-".to_owned() } else { pods.len().to_string() },
+        format_number(traffic.sum(group, |client| client.connections)),
+        format_number(traffic.sum(group, |client| client.channels)),
+        rate(|client| client.published_per_second),
+        rate(|client| client.delivered_per_second),
+        notes(applications, group).join(", "),
+    ]
+}
+
+fn notes(applications: &Applications, group: &[&ClientId]) -> Vec<String> {
+    let traffic = &applications.traffic;
+    let mut notes = Vec::new();
+
+    let idle = traffic.sum(group, |client| client.idle_connections);
+    if idle >= NOTABLE_IDLE && !traffic.window.is_zero() && !traffic.lacks_statistics {
+        notes.push(format!("{} idle", format_number(idle)));
+    }
+
+    for (number, noun) in [
+        (traffic.sum(group, |client| client.short_connections), "short connection"),
+        (traffic.sum(group, |client| client.refused_logins), "refused login"),
+    ] {
+        if number > 0 {
+            notes.push(count(number, noun));
+        }
+    }
+
+    if applications.pods(group).is_empty() {
+        notes.extend(traffic.clients[group[0]].name.as_ref().map(|name| format!("`{name:.40}`")));
+    }
+    notes
+}

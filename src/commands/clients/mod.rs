@@ -1,0 +1,37 @@
+//! `mqctl clients …`
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+
+pub(crate) mod close;
+mod list;
+
+/// List the connected applications, or close their connections
+///
+/// mqctl finds the pod and the workload behind the address of each connection. It needs no profile,
+/// no open port and no management plugin.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl clients list prodmq                   show who is connected
+  mqctl clients close prodmq --user report    disconnect one user")]
+pub struct ClientsArgs {
+    #[command(subcommand)]
+    pub command: ClientsCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum ClientsCommand {
+    List(list::ListArgs),
+    Close(close::CloseArgs),
+}
+
+pub(crate) fn run(args: &ClientsArgs, context: &Context) -> Result<ExitCode> {
+    match &args.command {
+        ClientsCommand::List(args) => list::run(args, context),
+        ClientsCommand::Close(args) => close::run(args, context),
+    }
+}

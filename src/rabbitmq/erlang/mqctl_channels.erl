@@ -1,0 +1,104 @@
+%% What each channel of this broker publishes, consumes and holds. The tables are those of `rabbit_core_metrics`.
+-module(mqctl_channels).
+
+-export([id/1, counters/0, flows/3, consumers/0, pending/0]).
+
+
+%% Identifies a channel or a connection within one answer.
+-spec id(pid()) -> binary().
+id(Pid) ->
+    list_to_binary(pid_to_list(Pid)).
+
+
+%% Channels count only if `collect_statistics` is `fine`, which the management and Prometheus plugins both set.
+-spec counters() -> #{{atom(), pid(), Resource :: tuple(), Exchange :: term()} => pos_integer()}.
+counters() ->
+    %% `get`, `get_no_ack`, `deliver`, `deliver_no_ack`, `redeliver`, `ack`
+    Deliveries = {{'$1', '$2'}, '$3', '$4', '$5', '$6', '$7', '$8', '_', '_'},
+    WithoutAck = {'+', '$4', '$6'},
+    Counters = [{published, channel_queue_exchange_metrics, {{'$1', {'$2', '$3'}}, '$4', '_'}, '$3', '$4'},
+                {unroutable, channel_exchange_metrics, {{'$1', '$2'}, '_', '_', '_', '$3', '_'}, any, '$3'},
+                {delivered, channel_queue_metrics, Deliveries, any, {'+', {'+', '$3', '$5'}, WithoutAck}},
+                {acknowledged, channel_queue_metrics, Deliveries, any, {'+', '$8', WithoutAck}},
+                {redelivered, channel_queue_metrics, Deliveries, any, '$7'}],
+    maps:from_list(lists:append([ ets:select(Table, [{Row, [{'>', Value, 0}], [{{{{Kind, '$1', '$2', Exchange}}, Value}}]}])
+                                  || {Kind, Table, Row, Exchange, Value} <- Counters ])).
+
+
+%% Rows of kind, channel, queue and count. Unroutable messages have their exchange in place of a queue.
+-spec flows(map(), map(), number()) -> [list()].
+flows(Before, After, Seconds) ->
+    Names = names([ element(3, Key) || Key <- maps:keys(After) ]),
+    [ [Kind, id(Channel), map_get(Resource, Names), mqctl_counters:change(maps:get(Key, Before, 0), Total, Seconds)]
+      || {{Kind, Channel, Resource, _} = Key, Total} <- maps:to_list(After) ].
+
+
+names(Resources) ->
+    maps:from_list([ {Resource, [mqctl_text:from_bytes(Vhost), mqctl_text:from_bytes(Name)]}
+                     || {resource, Vhost, _, Name} = Resource <- lists:usort(Resources) ]).
+
+
+%% Rows of channel, queue and prefetch. The broker of a classic queue records its consumers, wherever they are connected.
+-spec consumers() -> [list()].
+consumers() ->
+    Local = [{{{'$1', '$2', '$3'}, '_', '_', '$4', '_', '_', '_'}, [{'=:=', {node, '$2'}, node()}], [{{'$1', '$2', '$3', '$4'}}]}],
+    Replies = erpc:multicall([node() | nodes()], ets, select, [consumer_created, Local], 1000),
+    Consumers = lists:usort(lists:append([ Rows || {ok, Rows} <- Replies ])),
+
+    Names = names([ Queue || {Queue, _, _, _} <- Consumers ]),
+    [ [id(Channel), map_get(Queue, Names), Prefetch] || {Queue, Channel, _Tag, Prefetch} <- Consumers, is_integer(Prefetch) ].
+
+
+%% The channels with unacknowledged deliveries or an open transaction. If there are many channels, the statistics select
+%% those that are asked.
+-spec pending() -> [map()].
+pending() ->
+    All = ets:select(channel_created, [{{'$1', '_'}, [], ['$1']}]),
+    Idle = [ Channel
+             || length(All) > 200,
+                {Channel, Facts} <- ets:tab2list(channel_metrics),
+                lists:member({messages_unacknowledged, 0}, Facts) andalso lists:member({transactional, false}, Facts) ],
+
+    Deadline = erlang:monotonic_time(millisecond) + 3000,
+    [ Row || Channel <- All -- Idle, erlang:monotonic_time(millisecond) < Deadline, Row <- pending_in(Channel) ].
+
+
+pending_in(Channel) ->
+    Question = {{info, [messages_unacknowledged, messages_uncommitted]}, erlang:monotonic_time(millisecond) + 500},
+    try gen_server2:call(Channel, Question, 500) of
+        {ok, [{_, Unacked}, {_, Uncommitted}]} when Unacked + Uncommitted > 0 ->
+            [#{channel => id(Channel), held => held(Channel, Unacked), uncommitted => Uncommitted, bytes => bytes(Channel)}];
+        _ ->
+            []
+    catch
+        exit:_ -> []
+    end.
+
+
+bytes(Channel) ->
+    case process_info(Channel, [memory, binary]) of
+        [{memory, Heap}, {binary, Binaries}] -> Heap + lists:sum(element(2, lists:unzip3(lists:ukeysort(1, Binaries))));
+        undefined -> 0
+    end.
+
+
+%% Only the state of a channel tells the queue and the time of each delivery: in its sixth element, from RabbitMQ 3.10 to
+%% 4.3. The copy takes about 200 bytes for each, so a huge state is left alone.
+held(_Channel, Unacked) when Unacked =:= 0; Unacked > 100000 ->
+    [];
+held(Channel, _Unacked) ->
+    try
+        [State] = [ Field || Field <- tuple_to_list(sys:get_state(Channel, 500)), element(1, Field) =:= ch ],
+        Deliveries = lqueue:to_list(element(6, State)),
+        ByQueue = ets:match_spec_compile([{{pending_ack, '$1', '_', '$2', '$3', '_'}, [], [{{'$3', {{'$2', '$1'}}}}]}]),
+        Groups = sofs:to_external(sofs:relation_to_family(sofs:relation(ets:match_spec_run(Deliveries, ByQueue)))),
+        [ #{queue => map_get(Queue, names([Queue])), messages => length(Times), oldest => age(hd(Times)), newest => age(lists:last(Times))}
+          || {Queue, Times} <- Groups ]
+    catch
+        _:_ -> []
+    end.
+
+
+%% Seconds. RabbitMQ 3.10 records the time of day, and later versions the monotonic time, which is negative.
+age({Time, _Tag}) when Time > 0 -> max(os:system_time(millisecond) - Time, 0) div 1000;
+age({Time, _Tag}) -> (erlang:monotonic_time(millisecond) - Time) div 1000.

@@ -1,0 +1,108 @@
+%% The connections of this broker, of all protocols, grouped by the address and the user of their client.
+-module(mqctl_connections).
+
+-export([describe/1, close/1]).
+
+
+%% `Events` come from `rabbit_event_consumer`, and add the connections and channels that have already ended.
+-spec describe([map()]) -> map().
+describe(Events) ->
+    Open = open(),
+    Opened = [ {client_of(Event), pid(Pid)} || #{event := <<"connection.created">>, pid := Pid} = Event <- Events ],
+    OpenByClient = group(Open),
+    Refused = group([ {client_of(Event#{user => maps:get(name, Event, <<>>)}), make_ref()}
+                      || #{event := <<"user.authentication.failure">>} = Event <- Events ]),
+    Ended = group(Opened -- Open),
+
+    Channels = [ {Channel, proplists:get_value(connection, Facts)} || {Channel, Facts} <- ets:tab2list(channel_created) ],
+    NewChannels = [ {pid(Channel), pid(Connection)} || #{event := <<"channel.created">>, pid := Channel, connection := Connection} <- Events ],
+    #{
+      clients => [ #{
+                     client => #{address => address(Host), user => mqctl_clients:text(User)},
+                     open => ids(Pids),
+                     ended => ids(maps:get(Client, Ended, [])),
+                     refused => length(maps:get(Client, Refused, [])),
+                     about => about(Pids)
+                    }
+                   || {Host, User} = Client <- maps:keys(maps:merge(OpenByClient, maps:merge(Ended, Refused))),
+                      Pids <- [maps:get(Client, OpenByClient, [])] ],
+      channels => by_id(Channels),
+      endedChannels => by_id(NewChannels -- Channels)
+     }.
+
+
+%% The row of a connection that was killed stays for up to two minutes.
+open() ->
+    [ {{proplists:get_value(peer_host, Facts), proplists:get_value(user, Facts)}, Pid}
+      || {Pid, Facts} <- ets:tab2list(connection_created), node(Pid) =:= node() andalso is_process_alive(Pid) ].
+
+
+%% An event has each term as text.
+client_of(#{peer_host := <<"{", _/binary>> = Text} = Event) ->
+    Numbers = lists:map(fun erlang:binary_to_integer/1, string:lexemes(Text, "{,}")),
+    {list_to_tuple(Numbers), maps:get(user, Event, <<>>)};
+client_of(Event) ->
+    case maps:get(peer_host, Event, <<"unknown">>) of
+        <<"unknown">> -> {unknown, maps:get(user, Event, <<>>)};
+        Name -> {Name, maps:get(user, Event, <<>>)}
+    end.
+
+
+pid(Text) ->
+    rabbit_misc:string_to_pid(binary_to_list(Text)).
+
+
+%% Shovels and other plugins connect without an address. With reverse lookups, the address is a name.
+address(Host) when is_tuple(Host) -> list_to_binary(rabbit_misc:ntoa(Host));
+address(Host) when is_atom(Host) -> <<>>;
+address(Host) -> mqctl_clients:text(Host).
+
+
+group(Pairs) ->
+    maps:from_list(sofs:to_external(sofs:relation_to_family(sofs:relation(Pairs)))).
+
+
+ids(Pids) ->
+    lists:map(fun erlang:list_to_binary/1, lists:map(fun erlang:pid_to_list/1, Pids)).
+
+
+by_id(Pairs) ->
+    {Channels, Connections} = lists:unzip(Pairs),
+    maps:from_list(lists:zip(ids(Channels), ids(Connections))).
+
+
+%% What the newest connection tells about itself.
+about([]) ->
+    #{};
+about(Pids) ->
+    Facts = lists:append([ Found || {_, Found} <- ets:lookup(connection_created, lists:last(Pids)) ]),
+    Properties = [ {Key, mqctl_clients:text(Value)}
+                   || {client_properties, [_ | _] = Table} <- Facts,
+                      {Key, _, Value} <- Table,
+                      lists:member(Key, [<<"connection_name">>, <<"client_id">>, <<"product">>]),
+                      is_binary(Value) ],
+    maps:from_list([{usesChannels, proplists:get_value(protocol, Facts) =:= {0, 9, 1}} | Properties]).
+
+
+%% Closes the connections of these `clients`, and returns their number when all have ended.
+-spec close(map()) -> non_neg_integer().
+close(#{<<"clients">> := Clients, <<"reason">> := Reason}) ->
+    Pids = [ Pid
+             || {{Host, User}, OfClient} <- maps:to_list(group(open())),
+                lists:member(#{<<"address">> => address(Host), <<"user">> => mqctl_clients:text(User)}, Clients),
+                Pid <- OfClient ],
+
+    %% RabbitMQ closes each protocol in its own way. The pid is the sixth element of the record `tracked_connection`.
+    Closers = [ spawn(rabbit_connection_tracking, close_connections, [[Tracked], binary_to_list(Reason), 0])
+                || Tracked <- rabbit_connection_tracking:list_on_node(node()), lists:member(element(6, Tracked), Pids) ],
+
+    %% RabbitMQ would wait 30 seconds for the answer of a client that hangs, and in an alarm it reads none. This message ends
+    %% that wait. The exit signal is for other protocols, and causes a crash report.
+    AreClosed = fun() -> [] = lists:filter(fun erlang:is_process_alive/1, Pids), ok end,
+    catch mqctl_errors:retry(AreClosed, 8),
+    [ Pid ! terminate_connection || Pid <- Pids ],
+    catch mqctl_errors:retry(AreClosed, 20),
+    [ exit(Pid, shutdown) || Pid <- Pids ++ Closers ],
+
+    (catch mqctl_errors:retry(AreClosed, 40)) =:= ok orelse mqctl_errors:fail("some connections are still open"),
+    length(Pids).

@@ -1,0 +1,51 @@
+%% What one broker has counted since its start, for all protocols. These counters need no plugin and no setting.
+-module(mqctl_counters).
+
+-export([read/0, change/3, activity/0]).
+
+
+-spec read() -> #{atom() => non_neg_integer()}.
+read() ->
+    %% The labels are a list before RabbitMQ 4.2, and a map since.
+    Groups = [ {proplists:to_map(rabbit_data_coercion:to_proplist(Labels)), Values}
+               || {Labels, Values} <- maps:to_list(rabbit_global_counters:overview()) ],
+    All = [ Values || {_, Values} <- Groups ],
+    Dropped = [ Values || {#{dead_letter_strategy := disabled}, Values} <- Groups ],
+    #{
+      published => sum(messages_received_total, All),
+      delivered => sum(messages_delivered_total, All),
+      unroutable => sum(messages_unroutable_dropped_total, All),
+      droppedAtLength => sum(messages_dead_lettered_maxlen_total, Dropped),
+      droppedAtDeliveries => sum(messages_dead_lettered_delivery_limit_total, Dropped),
+      openedConnections => column(2, connection_churn_metrics),
+      refusedLogins => column(4, auth_attempt_metrics)
+     }.
+
+
+sum(Name, Groups) ->
+    lists:sum([ Value || #{Name := Value} <- Groups ]).
+
+
+column(Position, Table) ->
+    lists:sum([ element(Position, Row) || Row <- ets:tab2list(Table) ]).
+
+
+%% Returns the total, the increase, and the increase per second.
+-spec change(integer(), integer(), number()) -> [number()].
+change(Before, After, Seconds) ->
+    Increase = max(After - Before, 0),
+    [After, Increase, Increase / Seconds].
+
+
+%% The connections, and the messages per second. Takes half a second if clients are connected.
+-spec activity() -> map().
+activity() ->
+    case ets:info(connection_created, size) of
+        0 ->
+            #{connections => 0, published => 0, delivered => 0};
+        Connections ->
+            Before = read(),
+            {Microseconds, After} = timer:tc(fun() -> timer:sleep(500), read() end),
+            Rate = fun(Name) -> (map_get(Name, After) - map_get(Name, Before)) * 1000000 / Microseconds end,
+            #{connections => Connections, published => Rate(published), delivered => Rate(delivered)}
+    end.

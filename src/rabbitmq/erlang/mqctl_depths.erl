@@ -1,0 +1,174 @@
+%% The messages in the queues that this broker leads, and the settings that explain them.
+%%
+%% RabbitMQ's statistics cover all queues at no cost, but are up to five seconds old. So the largest queues are asked too.
+-module(mqctl_depths).
+
+-export([select/1, read/1, are_empty/1, describe/3, folder_size/1]).
+
+
+%% `Selection` is `none`, `all`, `active` for the queues with messages or consumers, `notable` for these and the queues
+%% with limits or a dead-letter exchange, or `#{named}`. Each broker includes the queues of the brokers that are away.
+-spec select(binary() | map()) -> map().
+select(<<"none">> = Selection) ->
+    #{selection => Selection, count => 0, records => #{}, asked => []};
+select(Selection) ->
+    All = mqctl_queues:all(),
+    Rows = lists:zip3(lists:map(fun amqqueue:get_name/1, All), lists:map(fun amqqueue:qnode/1, All), All),
+    Name =
+        case Selection of
+            #{<<"named">> := Text} -> mqctl_text:to_bytes(Text);
+            _ -> '_'
+        end,
+    Guards = [ {'=/=', '$1', Peer} || Peer <- nodes() ],
+    Records = maps:from_list(match(Rows, {{{resource, '_', queue, Name}, '$1', '$2'}, Guards, [{{{element, 1, '$_'}, '$2'}}]})),
+
+    Sizes = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [], [{{{'-', 0, '$2'}, '$1'}}]}]),
+    {_, BySize} = lists:unzip(lists:sort(Sizes)),
+    Unmeasured = maps:keys(maps:without(BySize, Records)),
+    Largest = lists:sublist(BySize -- (BySize -- maps:keys(Records)), 200),
+    #{selection => Selection, count => length(All), records => Records, asked => Largest ++ Unmeasured}.
+
+
+%% The interpreter needs ten times as long for a comprehension.
+match(Rows, Specification) ->
+    ets:match_spec_run(Rows, ets:match_spec_compile([Specification])).
+
+
+%% Returns for each queue that is asked its counts, and the time of its answer in milliseconds.
+-spec read(map()) -> #{tuple() => {map() | null, integer()}}.
+read(#{records := Records, asked := Names}) ->
+    maps:from_list(ask(maps:to_list(maps:with(Names, Records)), 2)).
+
+
+%% A queue that hangs would keep the others from being asked, so another process asks, and is given up.
+ask(Queues, Attempts) when Queues =:= []; Attempts =:= 0 ->
+    [];
+ask(Queues, Attempts) ->
+    Caller = self(),
+    Ask = fun({_, Queue}) -> Caller ! {self(), mqctl_queues:counts(Queue), erlang:monotonic_time(millisecond)} end,
+    Asker = spawn(lists, foreach, [Ask, Queues]),
+
+    Await = fun(_Queue, {silent, Answers}) ->
+                    {silent, Answers};
+               ({Name, _}, {answering, Answers}) ->
+                    receive
+                        {Asker, Counts, Time} -> {answering, [{Name, {Counts, Time}} | Answers]}
+                    after
+                        500 ->
+                            {silent, Answers}
+                    end
+            end,
+    {_, Answered} = lists:foldl(Await, {answering, []}, Queues),
+    exit(Asker, kill),
+    Answered ++ ask(lists:nthtail(min(length(Answered) + 1, length(Queues)), Queues), Attempts - 1).
+
+
+-spec are_empty(map()) -> boolean().
+are_empty(Depths) ->
+    [] =:= [ Counts || {#{ready := Ready, unacked := Unacked} = Counts, _} <- maps:values(Depths), Ready + Unacked > 0 ].
+
+
+-spec describe(map(), map(), map()) -> [map()].
+describe(#{selection := Selection, records := Records, asked := Asked}, Before, After) ->
+    Unanswered = Asked -- maps:keys(After),
+    InUse = match(maps:to_list(After), {{'$1', {'$2', '_'}}, [{'=/=', '$2', {const, #{ready => 0, unacked => 0, consumers => 0}}}], ['$1']}),
+    Filled = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], ['$1']}]),
+    Consumed = ets:select(consumer_created, [{{{'$1', '_', '_'}, '_', '_', '_', '_', '_', '_'}, [], ['$1']}]),
+    Active = Unanswered ++ InUse ++ Filled ++ Consumed,
+
+    Selected =
+        case Selection of
+            <<"active">> -> maps:with(Active, Records);
+            <<"notable">> -> maps:with(Active ++ configured(Records), Records);
+            _ -> Records
+        end,
+    HasDetails = Selection =/= <<"active">> andalso Selection =/= <<"all">>,
+    [ case HasDetails of
+          true -> maps:merge(Row, details(Name, Queue, Row, is_map(Selection)));
+          false -> Row
+      end
+      || {Name, Queue} <- maps:to_list(Selected),
+         Row <- [row(Name, Queue, maps:get(Name, Before, none), maps:get(Name, After, none))] ].
+
+
+%% One search covers the arguments and both policies. Quorum queues have a delivery limit by default.
+configured(Records) ->
+    Words = binary:compile_pattern([<<"dead-letter-exchange">>, <<"max-length">>, <<"rabbit_quorum_queue">>]),
+    case binary:match(term_to_binary(Records), Words) of
+        nomatch -> [];
+        _ -> [ Name || {Name, Queue} <- maps:to_list(Records), binary:match(term_to_binary(Queue), Words) =/= nomatch ]
+    end.
+
+
+row({resource, Vhost, queue, Text} = Name, Queue, Before, After) ->
+    Counts =
+        case {After, ets:lookup(queue_coarse_metrics, Name), ets:lookup(queue_metrics, Name)} of
+            {{Answer, _}, _, _} ->
+                Answer;
+            {none, [{_, Ready, Unacked, _, _}], [{_, Facts, _}]} ->
+                #{ready => Ready, unacked => Unacked, consumers => proplists:get_value(consumers, Facts, 0)};
+            _ ->
+                null
+        end,
+    Growth =
+        case {Before, After} of
+            {{#{ready := Ready1, unacked := Unacked1}, Time1}, {#{ready := Ready2, unacked := Unacked2}, Time2}} ->
+                (Ready2 + Unacked2 - Ready1 - Unacked1) * 1000 / max(Time2 - Time1, 1);
+            _ ->
+                null
+        end,
+    #{
+      id => [mqctl_text:from_bytes(Vhost), mqctl_text:from_bytes(Text)],
+      type => mqctl_queues:type(Queue),
+      counts => Counts,
+      growth => Growth
+     }.
+
+
+details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
+    Facts = maps:from_list([ Fact || {_, Statistics, _} <- ets:lookup(queue_metrics, Name), {_, Value} = Fact <- Statistics, is_integer(Value) ]),
+    Bytes =
+        case Type =:= stream andalso (IsNamed orelse rabbit:alarms() =/= []) of
+            true -> folder_size(osiris_log:directory(map_get(name, amqqueue:get_type_state(Queue))));
+            false -> maps:get(message_bytes, Facts, 0)
+        end,
+    MayHoldDeadLetters = is_map(Counts) andalso map_get(ready, Counts) > 0 andalso map_get(consumers, Counts) =:= 0,
+    #{
+      settings => settings(Queue),
+      policies => [ mqctl_text:from_bytes(Policy) || Policy <- [rabbit_policy:name(Queue), rabbit_policy:name_op(Queue)], is_binary(Policy) ],
+      bindings => [ [mqctl_text:from_bytes(Exchange), mqctl_text:from_bytes(Key)]
+                    || IsNamed orelse MayHoldDeadLetters,
+                       {binding, {resource, _, _, Exchange}, Key, _, _} <- rabbit_binding:list_for_destination(Name) ],
+      owner => hd([ mqctl_channels:id(Owner) || Owner <- [amqqueue:get_exclusive_owner(Queue)], is_pid(Owner) ] ++ [null]),
+      members => [ [Broker, Role] || IsNamed, Type =/= other, {Broker, Role} <- mqctl_queues:roles(Queue) ],
+      autoDelete => amqqueue:is_auto_delete(Queue),
+      size => #{
+                messages => lists:sum([ Messages || {_, _, _, Messages, _} <- ets:lookup(queue_coarse_metrics, Name) ]),
+                bytes => Bytes,
+                memory => maps:get(memory, Facts, 0) + maps:get(message_bytes_ram, Facts, 0),
+                messagesInMemory => maps:get(messages_ram, Facts, 0)
+               }
+     }.
+
+
+%% The arguments without `x-`, and the policies. Of two numbers the lower one applies, and else the argument.
+settings(Queue) ->
+    Policy = [ Pair || Pairs <- [rabbit_policy:effective_definition(Queue)], Pairs =/= undefined, Pair <- rabbit_data_coercion:to_proplist(Pairs) ],
+    Arguments = [ {Key, Value} || {<<"x-", Key/binary>>, _Type, Value} <- amqqueue:get_arguments(Queue), Key =/= <<"queue-type">> ],
+
+    Add = fun({Key, Value}, Settings) when is_integer(Value) ->
+                  Settings#{mqctl_text:from_bytes(Key) => min(Value, maps:get(Key, Settings, Value))};
+             ({Key, Value}, Settings) when is_binary(Value) ->
+                  Settings#{mqctl_text:from_bytes(Key) => mqctl_text:from_bytes(Value)};
+             ({Key, Value}, Settings) when is_boolean(Value) ->
+                  Settings#{mqctl_text:from_bytes(Key) => Value};
+             (_Other, Settings) ->
+                  Settings
+          end,
+    lists:foldl(Add, #{}, Policy ++ Arguments).
+
+
+%% Bytes.
+-spec folder_size(file:filename_all()) -> non_neg_integer().
+folder_size(Folder) ->
+    filelib:fold_files(Folder, "", true, fun(File, Bytes) -> Bytes + filelib:file_size(File) end, 0).

@@ -1,0 +1,67 @@
+%% The shovels and federation links of this broker. Their URIs and their errors can contain passwords, which stay here.
+-module(mqctl_links).
+
+-export([list/0]).
+
+
+%% A shovel can appear twice: with its definition, which all brokers have, and with its state.
+-spec list() -> [map()].
+list() ->
+    Defined = [ definition(maps:from_list(Parameter)) || Parameter <- rabbit_runtime_parameters:list_component(<<"shovel">>) ],
+    Shovels = [ shovel(element(1, Row), element(3, Row)) || Row <- status(rabbit_shovel_status) ],
+    Defined ++ Shovels ++ [ federation_link(maps:from_list(Row)) || Row <- status(rabbit_federation_status) ].
+
+
+status(Server) ->
+    [ Row || is_pid(whereis(Server)), Row <- Server:status() ].
+
+
+definition(#{vhost := Vhost, name := Name, value := Value}) ->
+    Fields = rabbit_data_coercion:to_proplist(Value),
+    Uris = lists:flatten([ proplists:get_value(Key, Fields, []) || Key <- [<<"src-uri">>, <<"dest-uri">>] ]),
+    #{
+      kind => shovel,
+      id => id(Vhost, Name),
+      source => [ mqctl_clients:text(Source) || {Key, Source} <- Fields, Key =:= <<"src-queue">> orelse Key =:= <<"src-exchange">> ],
+      peers => lists:append([ peer(Uri) || Uri <- Uris ])
+     }.
+
+
+shovel(Name, State) when not is_tuple(Name) -> shovel({<<"/">>, Name}, State);
+shovel({Vhost, Name}, {terminated, Reason}) -> #{kind => shovel, id => id(Vhost, Name), state => terminated, reason => reason(Reason)};
+shovel({Vhost, Name}, {State, _Facts}) -> #{kind => shovel, id => id(Vhost, Name), state => State};
+shovel({Vhost, Name}, State) -> #{kind => shovel, id => id(Vhost, Name), state => State}.
+
+
+federation_link(#{vhost := Vhost, upstream := Upstream, type := Type, status := State} = Link) ->
+    #{
+      kind => federation,
+      id => id(Vhost, Upstream),
+      source => [mqctl_clients:text(map_get(Type, Link))],
+      peers => peer(maps:get(uri, Link, <<>>)),
+      state => State,
+      reason => reason(maps:get(error, Link, null))
+     }.
+
+
+id(Vhost, Name) ->
+    [mqctl_clients:text(Vhost), mqctl_clients:text(Name)].
+
+
+%% `USER@HOST:PORT`, or nothing for this cluster. A URI with `@` after its host has a password that is not escaped.
+peer(Uri) ->
+    case catch re:run(Uri, "^amqps?://(?:([^:@/]*)(?::[^@/]*)?(@))?([^@/?]+)[^@]*$", [{capture, all_but_first, binary}]) of
+        {match, Parts} -> [mqctl_text:from_bytes(iolist_to_binary(Parts))];
+        _ -> []
+    end.
+
+
+reason(null) ->
+    null;
+reason({shutdown, Reason}) ->
+    reason(Reason);
+reason(Reason) ->
+    case catch re:run(Reason, "^[a-z ]+$") of
+        {match, _} -> iolist_to_binary(Reason);
+        _ -> mqctl_errors:cause(Reason)
+    end.

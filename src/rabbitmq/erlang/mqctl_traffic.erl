@@ -1,0 +1,81 @@
+%% What the clients of one broker do, and what happens to the queues that it leads: two readings with a pause between them.
+-module(mqctl_traffic).
+
+-export([sample/1]).
+
+
+%% The input has the `milliseconds` of the pause, the `queues` for `mqctl_depths:select`, and further `parts`.
+-spec sample(map()) -> map().
+sample(#{<<"milliseconds">> := Milliseconds, <<"queues">> := Selection, <<"parts">> := Parts}) ->
+    rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
+
+    %% Only events show connections that last for milliseconds. RabbitMQ ends the subscription with this process.
+    Subscription = make_ref(),
+    Pattern = "^(connection.created|channel.created|user.authentication.failure)$",
+    lists:member(<<"connections">>, Parts) andalso rabbit_event_consumer:register(self(), Subscription, infinity, Pattern),
+
+    Queues = mqctl_depths:select(Selection),
+    Before = read(Queues),
+    After =
+        case Milliseconds =:= 0 orelse is_unused(Before) of
+            true ->
+                Before;
+            false ->
+                timer:sleep(Milliseconds),
+                read(Queues)
+        end,
+
+    {messages, Mailbox} = process_info(self(), messages),
+    Events = [ maps:from_list(Event) || {Reference, Event, _} <- Mailbox, Reference =:= Subscription ],
+    Seconds = max(map_get(time, After) - map_get(time, Before), 1) / 1000,
+    Sample = #{before => Before, 'after' => After, seconds => Seconds, events => Events, queues => Queues},
+
+    Always = [members, hasStatistics, counters, queueCount, queues, flows],
+    maps:from_list([ {Part, part(Part, Sample)} || Part <- Always ++ lists:map(fun erlang:binary_to_atom/1, Parts) ]).
+
+
+read(Queues) ->
+    Time = erlang:monotonic_time(millisecond),
+    Counters = mqctl_counters:read(),
+    Channels = mqctl_channels:counters(),
+    #{time => Time, counters => Counters, channels => Channels, depths => mqctl_depths:read(Queues)}.
+
+
+%% A broker that has seen no message, and no client come and go, has no rates to wait for.
+is_unused(#{counters := Counters, depths := Depths}) ->
+    lists:sum(maps:values(Counters)) =:= ets:info(connection_created, size) andalso mqctl_depths:are_empty(Depths).
+
+
+part(members, _) ->
+    mqctl_versions:members();
+part(hasStatistics, _) ->
+    application:get_env(rabbit, collect_statistics) =:= {ok, fine};
+part(counters, #{before := #{counters := Before}, 'after' := #{counters := After}, seconds := Seconds}) ->
+    maps:map(fun(Name, Value) -> mqctl_counters:change(map_get(Name, Before), Value, Seconds) end, After);
+part(queueCount, #{queues := #{count := Count}}) ->
+    Count;
+part(queues, #{queues := Queues, before := #{depths := Before}, 'after' := #{depths := After}}) ->
+    mqctl_depths:describe(Queues, Before, After);
+part(flows, #{before := #{channels := Before}, 'after' := #{channels := After}, seconds := Seconds}) ->
+    mqctl_channels:flows(Before, After, Seconds);
+part(connections, #{events := Events}) ->
+    mqctl_connections:describe(Events);
+part(consumers, _) ->
+    mqctl_channels:consumers();
+part(pending, _) ->
+    mqctl_channels:pending();
+part(links, _) ->
+    mqctl_links:list();
+part(usage, _) ->
+    Alarms = [ Resource || {resource_limit, Resource, Broker} <- rabbit:alarms(), Broker =:= node() ],
+    maps:from_list([ {Resource, usage(Resource)} || Resource <- Alarms ]).
+
+
+%% Bytes by kind of use. Both take long on a large broker, so they are read only in an alarm.
+usage(memory) ->
+    Kinds = [ {Kind, Bytes} || {Kind, Bytes} <- rabbit_vm:memory(), is_integer(Bytes) ],
+    maps:remove(reserved_unallocated, maps:from_list(Kinds));
+usage(disk) ->
+    Folder = mqctl_versions:data_folder(),
+    {ok, Names} = file:list_dir(Folder),
+    maps:from_list([ {unicode:characters_to_binary(Name), mqctl_depths:folder_size(filename:join(Folder, Name))} || Name <- Names ]).

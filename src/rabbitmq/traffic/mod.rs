@@ -1,0 +1,238 @@
+//! What the applications do: the samples of all brokers, joined by queue and by client.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::Sum;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::queues::QueueName;
+use sample::FlowKind;
+
+pub use queue::{Flow, QueueTraffic};
+pub use sample::{
+    Activity, Count, Counter, Link, LinkKind, Part, QueueSelection, Sample, TrafficQuery,
+};
+
+mod queue;
+mod sample;
+
+#[derive(Debug, Default)]
+pub struct Traffic {
+    /// The time between the two readings.
+    pub window: Duration,
+    /// A broker does not count the messages of each channel, so publishers and rates are unknown.
+    pub lacks_statistics: bool,
+    counters: BTreeMap<Counter, Count>,
+    /// All queues of the cluster, also those that the query has not selected.
+    pub queue_count: usize,
+    pub queues: BTreeMap<QueueName, QueueTraffic>,
+    pub clients: BTreeMap<ClientId, Client>,
+    /// The messages that each exchange has dropped, by channel.
+    pub unroutable: BTreeMap<QueueName, Vec<(Option<ClientId>, Count)>>,
+    pub links: Vec<Link>,
+}
+
+/// All connections of one user from one address count as one client.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub struct ClientId {
+    /// Empty for a plugin inside a broker.
+    pub address: String,
+    pub user: String,
+}
+
+/// What is idle has no consumer, and has passed no message during the sample. What is short began
+/// and ended during the sample.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Client {
+    /// The name of one of its connections, or else of its library. The client has chosen it.
+    pub name: Option<String>,
+    pub connections: usize,
+    pub idle_connections: usize,
+    pub short_connections: usize,
+    pub channels: usize,
+    pub idle_channels: usize,
+    pub short_channels: usize,
+    pub consumers: usize,
+    pub refused_logins: usize,
+    /// A message counts once for each queue that it reaches.
+    #[serde(skip)]
+    pub published_per_second: f64,
+    #[serde(skip)]
+    pub delivered_per_second: f64,
+    /// The messages in its open transactions.
+    #[serde(skip)]
+    pub uncommitted: u64,
+    #[serde(skip)]
+    pub uncommitted_bytes: u64,
+}
+
+impl Traffic {
+    /// Each sample comes with the name of its pod.
+    pub fn new(window: Duration, samples: &[(&str, &Sample)]) -> Self {
+        let mut traffic = Self { window, ..Self::default() };
+
+        // The clients of a queue may be connected to any broker, so all queues come first.
+        for (pod, sample) in samples {
+            traffic.add_queues(pod, sample);
+        }
+        for (_, sample) in samples {
+            traffic.add_clients(sample);
+            traffic.add_flows(sample);
+
+            traffic.lacks_statistics |= !sample.has_statistics;
+            traffic.links.extend(sample.links.iter().cloned());
+            for (counter, count) in &sample.counters {
+                *traffic.counters.entry(*counter).or_default() += *count;
+            }
+        }
+        traffic
+    }
+
+    pub fn count(&self, counter: Counter) -> Count {
+        self.counters.get(&counter).copied().unwrap_or_default()
+    }
+
+    pub fn sum<N: Sum>(&self, clients: &[&ClientId], number: impl Fn(&Client) -> N) -> N {
+        clients.iter().filter_map(|id| self.clients.get(id)).map(number).sum()
+    }
+
+    /// Takes one entry for each refused login in the logs. These reach further back than the sample.
+    pub fn add_logged_refusals(&mut self, mut refused: Vec<ClientId>) {
+        refused.sort();
+        for attempts in refused.chunk_by(|one, next| one == next) {
+            let client = self.client(&attempts[0]);
+            client.refused_logins = client.refused_logins.max(attempts.len());
+        }
+    }
+
+    fn client(&mut self, id: &ClientId) -> &mut Client {
+        self.clients.entry(id.clone()).or_default()
+    }
+
+    fn add_queues(&mut self, pod: &str, sample: &Sample) {
+        self.queue_count = self.queue_count.max(sample.queue_count);
+        let owners = owners(sample);
+
+        for queue in &sample.queues {
+            // Several brokers report a queue whose leader is away.
+            if self.queues.get(&queue.id).is_some_and(|known| known.counts.is_some()) {
+                continue;
+            }
+
+            let mut queue = queue.clone();
+            let owner = queue.owning_connection.as_ref().and_then(|id| owners.get(id));
+            queue.owner = owner.copied().cloned();
+            pod.clone_into(&mut queue.broker);
+            self.queues.insert(queue.id.clone(), queue);
+        }
+    }
+
+    fn add_clients(&mut self, sample: &Sample) {
+        let connections = &sample.connections;
+        let owners = owners(sample);
+
+        let moving = sample.flows.iter().filter(|(.., count)| count.recent > 0);
+        let mut busy: BTreeSet<&String> = moving.map(|(_, channel, ..)| channel).collect();
+        busy.extend(sample.consumers.iter().map(|(channel, ..)| channel));
+        let busy_connections: BTreeSet<&String> =
+            busy.iter().filter_map(|channel| connections.channels.get(*channel)).collect();
+
+        for group in &connections.clients {
+            let client = self.client(&group.client);
+            client.connections += group.open.len();
+            client.short_connections += group.ended.len();
+            client.refused_logins += group.refused;
+
+            let about = group.about.clone();
+            if about.uses_channels {
+                let idle = group.open.iter().filter(|id| !busy_connections.contains(id));
+                client.idle_connections += idle.count();
+            }
+            let name = about.connection_name.or(about.client_id).or(about.product);
+            client.name = name.or(client.name.take());
+        }
+
+        for channel in connections.channels.keys() {
+            let Some(owner) = owners.get(channel) else { continue };
+            let client = self.client(owner);
+            client.channels += 1;
+            client.idle_channels += usize::from(!busy.contains(channel));
+        }
+        for owner in connections.ended_channels.keys().filter_map(|channel| owners.get(channel)) {
+            self.client(owner).short_channels += 1;
+        }
+
+        for pending in sample.pending.iter().filter(|pending| pending.uncommitted > 0) {
+            let Some(owner) = owners.get(&pending.channel) else { continue };
+            let client = self.client(owner);
+            client.uncommitted += pending.uncommitted;
+            client.uncommitted_bytes += pending.bytes;
+        }
+    }
+
+    fn add_flows(&mut self, sample: &Sample) {
+        let owners = owners(sample);
+        let mut flows: BTreeMap<(&String, &QueueName), Flow> = BTreeMap::new();
+
+        for (kind, channel, name, count) in &sample.flows {
+            let flow = flows.entry((channel, name));
+            match kind {
+                FlowKind::Published => flow.or_default().published += *count,
+                FlowKind::Delivered => flow.or_default().delivered += *count,
+                FlowKind::Acknowledged => flow.or_default().acknowledged += *count,
+                FlowKind::Redelivered => flow.or_default().redelivered += *count,
+                FlowKind::Unroutable => {
+                    let publisher = owners.get(channel).copied().cloned();
+                    if let Some(publisher) = &publisher {
+                        self.client(publisher).published_per_second += count.per_second;
+                    }
+                    self.unroutable.entry(name.clone()).or_default().push((publisher, *count));
+                }
+            }
+        }
+
+        for (channel, queue, prefetch) in &sample.consumers {
+            let flow = flows.entry((channel, queue)).or_default();
+            flow.consumers += 1;
+            flow.prefetch += prefetch;
+        }
+        for pending in &sample.pending {
+            for held in &pending.held {
+                let flow = flows.entry((&pending.channel, &held.queue)).or_default();
+                flow.held = held.messages;
+                flow.waited = if flow.held == flow.prefetch { held.newest } else { held.oldest };
+            }
+        }
+
+        for ((channel, queue), mut flow) in flows {
+            flow.client = owners.get(channel).copied().cloned();
+            if let Some(id) = &flow.client {
+                let client = self.client(id);
+                client.consumers += flow.consumers;
+                client.published_per_second += flow.published.per_second;
+                client.delivered_per_second += flow.delivered.per_second;
+            }
+            if let Some(queue) = self.queues.get_mut(queue) {
+                queue.flows.push(flow);
+            }
+        }
+    }
+}
+
+/// The client of each connection and each channel.
+fn owners(sample: &Sample) -> BTreeMap<&String, &ClientId> {
+    let connections = &sample.connections;
+
+    let mut owners = BTreeMap::new();
+    for group in &connections.clients {
+        owners.extend(group.open.iter().chain(&group.ended).map(|id| (id, &group.client)));
+    }
+    for (channel, connection) in connections.channels.iter().chain(&connections.ended_channels) {
+        if let Some(owner) = owners.get(connection).copied() {
+            owners.insert(channel, owner);
+        }
+    }
+    owners
+}

@@ -1,0 +1,208 @@
+//! The answer of one broker to `mqctl_traffic:sample`. Connections and channels have ids that are
+//! valid only within that answer.
+
+use std::collections::BTreeMap;
+use std::iter::Sum;
+use std::ops::AddAssign;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{ClientId, QueueTraffic};
+use crate::rabbitmq::broker::{Call, Function};
+use crate::rabbitmq::queues::QueueName;
+
+/// What the brokers are asked.
+#[derive(Clone, Copy)]
+pub struct TrafficQuery<'a> {
+    /// The time between the two readings. With zero, no rates are measured.
+    pub window: Duration,
+    pub queues: QueueSelection<'a>,
+    pub parts: &'a [Part],
+}
+
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum QueueSelection<'a> {
+    None,
+    All,
+    /// The queues with messages or consumers.
+    Active,
+    /// Also those that may drop or dead-letter messages, and all with their details.
+    Notable,
+    /// The queues of this name in all virtual hosts, with their details.
+    Named(&'a str),
+}
+
+/// A part of a [`Sample`] that a broker reads only on request.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Part {
+    Connections,
+    Consumers,
+    Pending,
+    Links,
+    Usage,
+}
+
+impl TrafficQuery<'_> {
+    pub fn call(&self) -> Call {
+        let Self { window, queues, parts } = self;
+        let input = json!({"milliseconds": window.as_millis(), "queues": queues, "parts": parts});
+        Function::SampleTraffic.with(input).within(*window + Duration::from_secs(20))
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Sample {
+    /// All brokers of the cluster.
+    pub members: Vec<String>,
+    pub(super) has_statistics: bool,
+    pub(super) counters: BTreeMap<Counter, Count>,
+    pub(super) queue_count: usize,
+    pub(super) queues: Vec<QueueTraffic>,
+    /// With the id of the channel.
+    pub(super) flows: Vec<(FlowKind, String, QueueName, Count)>,
+    pub(super) connections: Connections,
+    /// Channel, queue and prefetch.
+    pub(super) consumers: Vec<(String, QueueName, u64)>,
+    pub(super) pending: Vec<Pending>,
+    pub(super) links: Vec<Link>,
+    /// In an alarm: for `memory` and `disk`, the bytes by kind of use.
+    pub usage: BTreeMap<String, BTreeMap<String, u64>>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
+pub struct Count {
+    /// Since the channel was opened, or the broker has started.
+    pub total: u64,
+    /// Between the two readings.
+    pub recent: u64,
+    pub per_second: f64,
+}
+
+impl AddAssign for Count {
+    fn add_assign(&mut self, other: Self) {
+        self.total += other.total;
+        self.recent += other.recent;
+        self.per_second += other.per_second;
+    }
+}
+
+impl Sum for Count {
+    fn sum<I: Iterator<Item = Self>>(counts: I) -> Self {
+        let mut sum = Self::default();
+        for count in counts {
+            sum += count;
+        }
+        sum
+    }
+}
+
+/// What a whole broker counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Counter {
+    Published,
+    Delivered,
+    Unroutable,
+    DroppedAtLength,
+    DroppedAtDeliveries,
+    OpenedConnections,
+    RefusedLogins,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum FlowKind {
+    Published,
+    Unroutable,
+    Delivered,
+    Acknowledged,
+    Redelivered,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Connections {
+    pub(super) clients: Vec<ClientConnections>,
+    /// The connection of each open channel.
+    pub(super) channels: BTreeMap<String, String>,
+    /// The same for the channels that began and ended during the sample.
+    pub(super) ended_channels: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+pub(super) struct ClientConnections {
+    pub(super) client: ClientId,
+    pub(super) open: Vec<String>,
+    pub(super) ended: Vec<String>,
+    pub(super) refused: usize,
+    pub(super) about: About,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub(super) struct About {
+    /// The protocol is AMQP 0-9-1. Of others, RabbitMQ does not count the messages of each client.
+    #[serde(rename = "usesChannels")]
+    pub(super) uses_channels: bool,
+    pub(super) connection_name: Option<String>,
+    pub(super) client_id: Option<String>,
+    pub(super) product: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+pub(super) struct Pending {
+    pub(super) channel: String,
+    pub(super) held: Vec<Held>,
+    pub(super) uncommitted: u64,
+    pub(super) bytes: u64,
+}
+
+/// The unacknowledged deliveries from one queue, with the ages of two of them in seconds.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+pub(super) struct Held {
+    pub(super) queue: QueueName,
+    pub(super) messages: u64,
+    pub(super) oldest: u64,
+    pub(super) newest: u64,
+}
+
+/// What one broker knows of a shovel or a federation link.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+pub struct Link {
+    pub kind: LinkKind,
+    /// The name of the shovel or of the upstream.
+    pub id: QueueName,
+    /// The queue or exchange.
+    #[serde(default)]
+    pub source: Vec<String>,
+    /// `USER@HOST:PORT`
+    #[serde(default)]
+    pub peers: Vec<String>,
+    /// `None` in the definition of a shovel.
+    pub state: Option<String>,
+    pub reason: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, strum::Display)]
+#[serde(rename_all = "lowercase")]
+pub enum LinkKind {
+    #[strum(to_string = "shovel")]
+    Shovel,
+    #[strum(to_string = "federation upstream")]
+    Federation,
+}
+
+/// The connections of one broker, and its messages per second.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize)]
+pub struct Activity {
+    pub connections: u64,
+    #[serde(rename(serialize = "inPerSecond"))]
+    pub published: f64,
+    #[serde(rename(serialize = "outPerSecond"))]
+    pub delivered: f64,
+}

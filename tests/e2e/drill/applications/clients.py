@@ -1,0 +1,181 @@
+"""Applications that misbehave, and one that does not. The argument names a function.
+
+Each one works for at most twenty minutes. URL is the address of the test's own broker.
+"""
+
+import os
+import signal
+import sys
+import time
+
+import pika
+
+END = time.monotonic() + 1200
+CLASSIC = {"x-queue-type": "classic"}
+QUORUM = {"x-queue-type": "quorum"}
+
+
+def connect(url=os.environ["URL"]):
+    return pika.BlockingConnection(pika.URLParameters(url + "?heartbeat=0"))
+
+
+def declared(queue, arguments, messages=0):
+    channel = connect().channel()
+    channel.queue_declare(queue, durable=True, arguments=arguments)
+    publish(channel, queue, messages)
+    return channel
+
+
+def publish(channel, key, count, exchange="", size=100):
+    for _ in range(count):
+        channel.basic_publish(exchange, key, b"x" * size, pika.BasicProperties(delivery_mode=2))
+
+
+def ticks(sleep=time.sleep):
+    """Yields ten times a second."""
+    while time.monotonic() < END:
+        yield
+        sleep(0.1)
+
+
+def keep_publishing(channel, key, count, exchange=""):
+    for _ in ticks(channel.connection.sleep):
+        publish(channel, key, count, exchange)
+
+
+def hang():
+    time.sleep(max(END - time.monotonic(), 0))
+
+
+def acknowledge(channel, delivery, *_):
+    channel.basic_ack(delivery.delivery_tag)
+
+
+def requeue(channel, delivery, *_):
+    time.sleep(0.02)
+    channel.basic_reject(delivery.delivery_tag, requeue=True)
+
+
+def sound():
+    """Busy queues, a long job, messages that wait for a retry, a stream at rest, and a pool."""
+    declared("history", {"x-queue-type": "stream"}, 3000)
+    retry = {"x-message-ttl": 3600000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "fast"}
+    declared("retry", CLASSIC | retry, 1500)
+
+    worker = declared("jobs", CLASSIC, 5)
+    worker.basic_ack(worker.basic_get("jobs")[0].delivery_tag)
+    worker.basic_qos(prefetch_count=1)
+    worker.basic_consume("jobs", acknowledge)
+
+    channel = declared("fast", CLASSIC | {"x-max-length": 100000})
+    channel.queue_declare("safe", durable=True, arguments=QUORUM)
+    channel.basic_qos(prefetch_count=250)
+    for queue in ["fast", "safe"]:
+        channel.queue_bind(queue, "amq.direct", "work")
+        channel.basic_consume(queue, acknowledge)
+
+    _pool = [connect().channel() for _ in range(20)]
+    keep_publishing(channel, "work", 30, "amq.direct")
+
+
+def checkout():
+    keep_publishing(declared("invoices", CLASSIC, 20000), "invoices", 5)
+
+
+def thumbnailer():
+    channel = declared("thumbs", CLASSIC, 2000)
+    for _ in ticks():
+        publish(channel, "thumbs", 5)
+        acknowledge(channel, *channel.basic_get("thumbs"))
+
+
+def mailer():
+    channel = declared("emails", QUORUM, 3000)
+    channel.basic_qos(prefetch_count=2000)
+    channel.basic_consume("emails", acknowledge)
+    hang()
+
+
+def parser():
+    channel = declared("poison", CLASSIC, 1)
+    channel.basic_consume("poison", requeue)
+    keep_publishing(channel, "poison", 0)
+
+
+def billing():
+    channel = declared("payments", QUORUM | {"x-delivery-limit": 2}, 25)
+    channel.basic_consume("payments", requeue)
+    keep_publishing(channel, "payments", 0)
+
+
+def sensor():
+    keep_publishing(declared("readings", CLASSIC | {"x-max-length": 10}), "readings", 2)
+
+
+def shipping():
+    declared("orders.dead", CLASSIC).queue_bind("orders.dead", "amq.fanout")
+    channel = declared("orders", QUORUM | {"x-dead-letter-exchange": "amq.fanout"}, 150)
+    channel.basic_consume("orders", lambda _, delivery, *__: channel.basic_reject(delivery.delivery_tag, False))
+    keep_publishing(channel, "orders", 0)
+
+
+def tracker():
+    keep_publishing(connect().channel(), "misspelt", 2, "amq.topic")
+
+
+def reports():
+    connections = [connect() for _ in range(300)]
+    _channels = [connection.channel() for connection in connections for _ in range(5)]
+    hang()
+
+
+def webshop():
+    for _ in ticks():
+        with connect() as connection:
+            connection.channel()
+
+
+def gateway():
+    connection = connect()
+    for _ in ticks():
+        for _ in range(10):
+            connection.channel().close()
+
+
+def legacy():
+    for _ in ticks():
+        try:
+            connect(os.environ["URL"].replace("@", "-old@"))
+        except pika.exceptions.AMQPConnectionError:
+            time.sleep(1)
+
+
+def scheduler():
+    connection = connect()
+    for _ in ticks():
+        try:
+            connection.channel().queue_declare("urgent", durable=True, arguments={"x-message-ttl": "soon"})
+        except pika.exceptions.ChannelClosedByBroker:
+            time.sleep(1)
+
+
+def importer():
+    channel = declared("innocent", CLASSIC, 50)
+    channel.tx_select()
+    try:
+        for _ in range(900):
+            publish(channel, "innocent", 1, size=1 << 20)
+            time.sleep(0.02)
+    finally:
+        hang()
+
+
+def archiver():
+    channel = declared("archive", CLASSIC)
+    publish(channel, "archive", 60, size=1 << 20)
+    hang()
+
+
+# Process 1 of a container would ignore this signal, and outlive its pod by seconds.
+signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+globals()[sys.argv[1]]()

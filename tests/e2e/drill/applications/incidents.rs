@@ -1,0 +1,77 @@
+//! The table of incidents.
+
+pub(super) struct Incident {
+    pub(super) cause: Cause,
+    pub(super) code: &'static str,
+    /// Texts that the finding must contain, besides the pod, the Deployment and the user.
+    pub(super) evidence: &'static [&'static str],
+    /// A text that the printed fix must print.
+    pub(super) says: &'static str,
+}
+
+pub(super) enum Cause {
+    /// A function of `clients.py`, which runs as a Deployment of that name.
+    Application(&'static str),
+    /// A runtime parameter with the name `remote`: its component and its value.
+    Parameter(&'static str, &'static str),
+}
+
+impl Incident {
+    const fn of(
+        application: &'static str,
+        code: &'static str,
+        evidence: &'static [&'static str],
+        says: &'static str,
+    ) -> Self {
+        Self { cause: Cause::Application(application), code, evidence, says }
+    }
+}
+
+pub(super) const HUNG_CONSUMER: Incident = Incident::of(
+    "mailer",
+    "UNACKED",
+    &["`emails`", "2,000 messages", "prefetch 2000"],
+    "gives 2,000 messages back to `emails`",
+);
+
+/// Refusals come last, because the log keeps them.
+pub(super) const WARNINGS: &[Incident] = &[
+    Incident::of("checkout", "NO-CONSUMER", &["`invoices`", "alarm will block"], "empty in: never"),
+    Incident::of("thumbnailer", "BACKLOG", &["`thumbs`", "consumed by"], "fetches single messages"),
+    HUNG_CONSUMER,
+    Incident::of("parser", "REDELIVERY", &["`poison`"], "no prefetch limit"),
+    Incident::of("billing", "DROPPED", &["delivery limit of `payments`"], "delivery-limit: 2"),
+    Incident::of("sensor", "DROPPED", &["`readings` is full"], "max-length: 10"),
+    Incident::of("shipping", "DEAD-LETTERS", &["`orders.dead` has 150", "of `orders`"], "rejected"),
+    Incident::of("tracker", "UNROUTABLE", &["`amq.topic`"], "queue"),
+    Incident::of("reports", "LEAK", &["300 connections and 1,500 channels"], "connections closed"),
+    Incident::of("webshop", "CHURN", &["connections in 4 s"], "short connection"),
+    Incident::of("gateway", "CHURN", &["channels in 4 s"], "gateway"),
+    Incident {
+        cause: Cause::Parameter(
+            "shovel",
+            r#"{"src-uri": "amqp://", "src-queue": "outbox", "dest-queue": "inbox",
+                "dest-uri": "amqp://courier:link-secret@127.0.0.1:5999"}"#,
+        ),
+        code: "LINK-DOWN",
+        evidence: &["shovel `remote`", "`outbox`", "courier@127.0.0.1:5999"],
+        says: "Shovel 'remote'",
+    },
+    Incident {
+        cause: Cause::Parameter(
+            "federation-upstream",
+            r#"{"uri": "amqp://courier:link-secret@127.0.0.1:5999"}"#,
+        ),
+        code: "LINK-DOWN",
+        evidence: &["federation upstream `remote`", "`amq.match`", "econnrefused"],
+        says: "did not connect",
+    },
+    Incident::of("scheduler", "CLIENT-REFUSED", &["x-message-ttl"], "correct the type"),
+    Incident::of("legacy", "LOGIN-REFUSED", &["cannot log in"], "refused login"),
+];
+
+pub(super) const OPEN_TRANSACTION: Incident =
+    Incident::of("importer", "MEM", &["an open transaction takes"], "in open transactions");
+
+pub(super) const LARGE_MESSAGES: Incident =
+    Incident::of("archiver", "DISK-ALARM", &["`archive` takes 60Mi"], "set_disk_free_limit");

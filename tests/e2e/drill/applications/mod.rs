@@ -1,0 +1,247 @@
+//! The drill for applications. Each misbehaves in a pod of another namespace. `doctor` must name
+//! its pod, its Deployment and its user, and the printed fix must run.
+
+mod incidents;
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::advice::Advised;
+use crate::harness::application::{self, Application};
+use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD, version};
+use crate::harness::namespace::Namespace;
+use crate::harness::outage::eval;
+use crate::harness::runner::Test;
+use crate::harness::running::becomes;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+use incidents::{Cause, HUNG_CONSUMER, Incident, LARGE_MESSAGES, OPEN_TRANSACTION, WARNINGS};
+
+const PATIENCE: Duration = Duration::from_secs(150);
+/// Without the management plugin.
+const PLUGINS: [&str; 3] = ["rabbitmq_prometheus", "rabbitmq_shovel", "rabbitmq_federation"];
+
+pub(super) fn tests() -> Vec<Test> {
+    let test = |name: &str, tag, brokers, body: fn(&mut World)| {
+        let name = format!("applications: {name}, {}", version(tag));
+        Setup::builtin(Helm::Four, tag, brokers).test(&name, body)
+    };
+
+    let mut tests = vec![test("no plugin at all", MNESIA, 1, without_plugins).long()];
+    for tag in [OLD, KHEPRI] {
+        tests.push(test("each alone", tag, 1, each_alone).long());
+        tests.push(test("all at once", tag, 3, all_at_once).long());
+        tests.push(test("alarms", tag, 1, alarms).long());
+    }
+    tests.push(test("a hung consumer beside a sound load", KHEPRI, 1, hung_consumer));
+    tests
+}
+
+fn hung_consumer(world: &mut World) {
+    let mut drill = Drill::new(world, &PLUGINS);
+    drill.assert_sound_load();
+
+    drill.cause(&HUNG_CONSUMER.cause);
+    drill.follow(&HUNG_CONSUMER);
+    let emails = drill.read(&["queues", "show"], &["emails"]);
+    assert_eq!((&emails["queue"]["ready"], &emails["consumers"]), (&json!(3000), &json!([])));
+    assert_eq!(drill.read(&["queues", "show"], &["jobs"])["queue"]["unacked"], 1);
+}
+
+fn each_alone(world: &mut World) {
+    let mut drill = Drill::new(world, &PLUGINS);
+    for incident in WARNINGS {
+        drill.cause(&incident.cause);
+        let report = drill.follow(incident);
+        assert_eq!(report["healthy"], true, "{report:#}");
+
+        // The delivery limit ends a loop, and the log keeps refusals.
+        let mut others = warnings(&report);
+        others.retain(|code| ![incident.code, "CLIENT-REFUSED"].contains(code));
+        others.retain(|code| (*code, incident.code) != ("REDELIVERY", "DROPPED"));
+        assert_eq!(others, [""; 0], "{report:#}");
+        drill.end(&incident.cause);
+    }
+}
+
+/// The Service spreads the clients over the brokers.
+fn all_at_once(world: &mut World) {
+    let drill = Drill::new(world, &PLUGINS);
+    drill.assert_sound_load();
+    for incident in WARNINGS {
+        drill.cause(&incident.cause);
+    }
+
+    let report = drill.until(|report| WARNINGS.iter().all(|it| drill.find(it, report).is_some()));
+    assert_eq!(report["healthy"], true, "{report:#}");
+    assert!(!report.to_string().contains("/sound"), "{report:#}");
+    assert!(!report.to_string().contains("link-secret"), "{report:#}");
+}
+
+fn alarms(world: &mut World) {
+    let mut drill = Drill::new(world, &PLUGINS);
+    eval(
+        drill.world,
+        "mq-0",
+        "vm_memory_monitor:set_vm_memory_high_watermark({absolute, 260000000}).",
+    );
+    drill.cause(&OPEN_TRANSACTION.cause);
+    let report = drill.follow(&OPEN_TRANSACTION);
+    assert!(!report.to_string().contains("innocent"), "{report:#}");
+    drill.until(|report| report["healthy"] == true);
+
+    eval(drill.world, "mq-0", "vm_memory_monitor:set_vm_memory_high_watermark(0.8).");
+    drill.cause(&LARGE_MESSAGES.cause);
+    assert!(becomes(PATIENCE, || drill.listed("archive")["ready"] == 60));
+    eval(drill.world, "mq-0", "rabbit_disk_monitor:set_disk_free_limit(1 bsl 50).");
+    drill.follow(&LARGE_MESSAGES);
+    drill.until(|report| report["healthy"] == true);
+}
+
+/// RabbitMQ then collects no statistics.
+fn without_plugins(world: &mut World) {
+    let mut drill = Drill::new(world, &[]);
+    drill.cause(&Cause::Application("checkout"));
+    drill.cause(&HUNG_CONSUMER.cause);
+
+    let report = drill.follow(&HUNG_CONSUMER);
+    assert_eq!(warnings(&report), ["UNACKED", "NO-CONSUMER"], "{report:#}");
+    assert!(report["notes"].to_string().contains("collect_statistics = fine"), "{report:#}");
+    assert!(drill.listed("invoices")["inPerSecond"].as_f64() > Some(0.0));
+
+    drill.world.set_field("/configuration", json!("collect_statistics = fine"));
+    drill.world.mqctl(&["upgrade", NAME, "--confirm", NAME]).expect(0);
+    drill.follow(&WARNINGS[0]);
+}
+
+fn warnings(report: &Value) -> Vec<&str> {
+    let findings = report["findings"].as_array().expect("findings").iter();
+    let warnings = findings.filter(|it| it["severity"] != "information" && it["forecast"] != true);
+    warnings.map(|finding| finding["code"].as_str().expect("a code")).collect()
+}
+
+struct Drill<'a> {
+    world: &'a mut World,
+    shop: Namespace,
+}
+
+impl<'a> Drill<'a> {
+    fn new(world: &'a mut World, plugins: &[&str]) -> Self {
+        world.set_field("/values/plugins", json!(plugins));
+        world.link_mqctl();
+        world.install();
+
+        let mut script =
+            "rabbitmqctl add_user shop shop-password && rabbitmqctl set_permissions shop '.*' '.*' '.*'"
+                .to_owned();
+        if plugins.contains(&"rabbitmq_federation") {
+            script += r#" && rabbitmqctl set_policy far '^amq.match$' '{"federation-upstream-set": "all"}'"#;
+        }
+        world.namespace.shell("mq-0", &script);
+
+        let shop = Namespace::new("shop");
+        shop.kubectl(&["create", "namespace", &shop.0]);
+        Self { world, shop }
+    }
+
+    /// Names the release with its namespace, so that mqctl works without the profile.
+    fn read(&self, command: &[&str], more: &[&str]) -> Value {
+        let release = format!("{}/{NAME}", self.world.namespace.0);
+        self.world.mqctl(&[command, &[&release, "-o", "json"], more].concat()).json()
+    }
+
+    fn listed(&self, queue: &str) -> Value {
+        let list = self.read(&["queues", "list"], &[]);
+        let mut queues = list["queues"].as_array().expect("queues").iter();
+        queues.find(|listed| listed["name"] == queue).cloned().unwrap_or_default()
+    }
+
+    fn assert_sound_load(&self) {
+        self.cause(&Cause::Application("sound"));
+        assert!(becomes(PATIENCE, || self.listed("safe")["outPerSecond"].as_f64() > Some(20.0)));
+
+        for _ in 0..3 {
+            let report = self.read(&["doctor"], &[]);
+            assert!(!report.to_string().contains("applications\""), "{report:#}");
+            assert_eq!(report["healthy"], true, "{report:#}");
+        }
+
+        let clients = self.read(&["clients", "list"], &[]);
+        let sound = &clients["clients"][0];
+        assert_eq!(sound["application"], format!("Deployment {}/sound", self.shop.0), "{clients}");
+        assert_eq!(sound["consumers"], 3, "{clients}");
+        assert!(becomes(PATIENCE, || {
+            let clients = &self.read(&["status"], &[])["clients"];
+            clients["connections"].as_u64() > Some(20)
+                && clients["inPerSecond"].as_f64() > Some(0.0)
+        }));
+    }
+
+    fn cause(&self, cause: &Cause) {
+        match cause {
+            Cause::Application(name) => {
+                let url = format!("amqp://shop:shop-password@mq.{}/%2F", self.world.namespace.0);
+                let application = Application::new(name, include_str!("clients.py"));
+                Application { args: &[name], env: &[("URL", &url)], ..application }
+                    .start(&self.shop);
+            }
+            Cause::Parameter(component, value) => {
+                let script = format!("rabbitmqctl set_parameter {component} remote '{value}'");
+                self.world.namespace.shell("mq-0", &script);
+            }
+        }
+    }
+
+    fn end(&self, cause: &Cause) {
+        match cause {
+            Cause::Application(name) => application::delete(&self.shop, name),
+            Cause::Parameter(component, _) => {
+                let script = format!("rabbitmqctl clear_parameter {component} remote");
+                self.world.namespace.shell("mq-0", &script);
+            }
+        }
+
+        let delete =
+            "[rabbit_amqqueue:delete(Q, false, false, <<>>) || Q <- rabbit_amqqueue:list()].";
+        eval(self.world, "mq-0", delete);
+    }
+
+    #[track_caller]
+    fn until(&self, is_expected: impl Fn(&Value) -> bool) -> Value {
+        let mut report = Value::Null;
+        let has_come = becomes(PATIENCE, || {
+            report = self.read(&["doctor"], &[]);
+            is_expected(&report)
+        });
+        assert!(has_come, "{report:#}");
+        report
+    }
+
+    fn find<'r>(&self, incident: &Incident, report: &'r Value) -> Option<&'r Value> {
+        let mut expected: Vec<String> = incident.evidence.iter().map(ToString::to_string).collect();
+        if let Cause::Application(name) = incident.cause {
+            let shop = &self.shop.0;
+            expected.push(format!("pod {shop}/{name}-"));
+            expected.push(format!("of Deployment {shop}/{name}, user `shop`"));
+        }
+
+        report["findings"].as_array()?.iter().find(|finding| {
+            let text = finding.to_string();
+            finding["code"] == incident.code && expected.iter().all(|words| text.contains(words))
+        })
+    }
+
+    /// Waits for the finding, executes its fix, and returns the report from before.
+    fn follow(&mut self, incident: &Incident) -> Value {
+        let report = self.until(|report| self.find(incident, report).is_some());
+        let finding = self.find(incident, &report).expect("the finding");
+
+        let mut advised = Advised::default();
+        advised.follow(self.world, finding);
+        let transcript = advised.transcript();
+        assert!(transcript.contains(incident.says), "no `{}` in {transcript}", incident.says);
+        assert!(!transcript.contains("\nerror: "), "{transcript}");
+        report
+    }
+}

@@ -1,0 +1,191 @@
+//! `doctor`, `queues list`, `queues show` and `clients`, with the recorded answer of a broker whose
+//! clients were those of the drill.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::doctor::{self, DOCTOR};
+use crate::harness::world::{PROFILE, World};
+
+const SAMPLE: &str = include_str!("../../scenarios/traffic/sample.json");
+const PODS: &str = include_str!("../../scenarios/traffic/pods.json");
+const ALL_PODS: [&str; 2] =
+    ["kubectl *get --raw /api/v1/pods", "kubectl *get pods *--all-namespaces"];
+const MAILER: &str = "mailer-d4b98c64d-rlfv5";
+const MAILER_ADDRESS: &str = "10.200.2.8";
+
+pub fn misbehaving() -> World {
+    with_sample(World::installed(), SAMPLE)
+}
+
+fn with_sample(world: World, sample: &str) -> World {
+    let world = doctor::probed(world);
+    let traffic = format!("@@ traffic\nmqctl {}\n\n@@ end", sample.trim());
+    let probe = doctor::probe("prodmq-0", true).replace("@@ end", &traffic);
+    world.write("cluster/probe.prodmq-0", &probe);
+    world.write("cluster/traffic.prodmq-0", sample);
+    for pattern in ALL_PODS {
+        world.respond(pattern, 0, PODS, "");
+    }
+    world
+}
+
+fn changed(change: impl FnOnce(&mut Value)) -> World {
+    let mut sample = serde_json::from_str(SAMPLE).unwrap();
+    change(&mut sample);
+    with_sample(World::installed(), &sample.to_string())
+}
+
+fn queue<'a>(sample: &'a mut Value, name: &str) -> &'a mut Value {
+    sample["queues"].as_array_mut().unwrap().iter_mut().find(|it| it["id"][1] == name).unwrap()
+}
+
+fn finding(world: &World, code: &str) -> Value {
+    world.run(&["doctor", "prodmq", "--only", code, "-o", "json"]).json()["findings"][0].take()
+}
+
+#[test]
+fn names_each_application_and_calls_the_brokers_healthy() {
+    let world = misbehaving();
+    let run = world.run(&DOCTOR).assert_exit(0);
+    run.assert_unchanged();
+    assert_snapshot!(run.stdout);
+    world.run(&["doctor", "prodmq", "--fail-on", "warning"]).assert_exit(4);
+}
+
+#[test]
+fn prints_the_pages() {
+    let world = misbehaving();
+    let pages = [
+        "queues list",
+        "queues show prodmq thumbs",
+        "clients list",
+        "clients list --pods --sample 0s",
+    ];
+    let pages =
+        pages.map(|line| world.run(&line.split(' ').collect::<Vec<_>>()).assert_exit(0).stdout);
+    assert_snapshot!(pages.join("\n"));
+}
+
+#[test]
+fn the_profile_exempts_queues_and_exchanges() {
+    let world = misbehaving();
+    let exempt =
+        "doctor: {ignoreQueues: ['inv*', readings, payments], ignoreExchanges: [amq.topic]}";
+    world.profile("prodmq", &format!("{PROFILE}{exempt}\n"));
+
+    for code in ["NO-CONSUMER", "DROPPED", "UNROUTABLE"] {
+        assert_eq!(finding(&world, code), Value::Null);
+    }
+    assert_eq!(finding(&world, "BACKLOG")["subjects"], json!(["thumbs"]));
+}
+
+#[test]
+fn spares_a_stream_a_delay_and_a_consumer_that_has_just_begun() {
+    let stream = changed(|sample| queue(sample, "invoices")["type"] = json!("stream"));
+    assert_eq!(finding(&stream, "NO-CONSUMER"), Value::Null);
+
+    let settings = json!({"message-ttl": 60000, "dead-letter-exchange": "work"});
+    let delay = changed(|sample| queue(sample, "invoices")["settings"] = settings);
+    assert_eq!(finding(&delay, "NO-CONSUMER"), Value::Null);
+
+    let recent = changed(|sample| {
+        let pending = sample["pending"].as_array_mut().unwrap().iter_mut();
+        for held in pending.flat_map(|channel| channel["held"].as_array_mut().unwrap()) {
+            held["newest"] = json!(5);
+        }
+    });
+    assert_eq!(finding(&recent, "UNACKED"), Value::Null);
+}
+
+#[test]
+fn says_what_it_knows_behind_a_mesh_a_node_and_a_nat() {
+    let pods: Value = serde_json::from_str(PODS).unwrap();
+    let node = pods["items"][0]["status"]["hostIP"].as_str().unwrap();
+
+    for (address, words) in
+        [("127.0.0.6", "a mesh"), (node, "through node"), ("203.0.113.7", "NAT")]
+    {
+        let world = with_sample(World::installed(), &SAMPLE.replace(MAILER_ADDRESS, address));
+        let finding = finding(&world, "UNACKED");
+        let proof = finding["proof"][0].as_str().unwrap();
+        assert!(
+            proof.contains(words) && proof.contains("user `user`, connection `Pika"),
+            "{proof}"
+        );
+
+        let fix: Vec<&str> = finding["steps"][0]["command"].as_str().unwrap().split(' ').collect();
+        let run = world.run_with(("MQCTL_CONFIRM", "prodmq"), &fix[1..]).assert_exit(0);
+        assert_eq!(
+            run.changes()[0].input()["clients"],
+            json!([{"address": address, "user": "user"}])
+        );
+    }
+}
+
+#[test]
+fn does_not_call_a_client_external_if_it_may_not_list_pods() {
+    let world = World::installed();
+    world.write("cluster/traffic.prodmq-0", SAMPLE);
+    world.respond("kubectl *get *pods*", 1, "", "Error from server (Forbidden): pods is forbidden");
+
+    let page = world.run(&["clients", "list"]).assert_exit(0).stdout;
+    assert!(page.contains("cannot list the pods") && !page.contains("outside"), "{page}");
+}
+
+#[test]
+fn traffic_that_was_not_read_has_not_passed() {
+    let world = with_sample(World::installed(), "{\"queues\": [");
+    let page = world.run(&DOCTOR).assert_exit(0).stdout;
+    assert!(page.contains("not checked: applications"), "{page}");
+    world.run(&["doctor", "prodmq", "--fail-on", "warning", "--only", "LEAK"]).assert_exit(69);
+}
+
+#[test]
+fn a_list_without_one_broker_is_incomplete() {
+    let world = changed(|sample| sample["members"] = json!(["rabbit@prodmq-0", "rabbit@prodmq-1"]));
+    world.refuse("kubectl * exec * prodmq-1 *mqctl_traffic:sample*", "the broker is not running");
+
+    let page = world.run(&["queues", "list"]).assert_exit(69).stdout;
+    assert!(page.contains("invoices") && page.contains("kubectl exec prodmq-1"), "{page}");
+    world.run(&["queues", "show", "prodmq", "elsewhere"]).assert_exit(69);
+}
+
+#[test]
+fn closing_needs_the_name_and_announces_a_deleted_queue() {
+    let world = changed(|sample| queue(sample, "emails")["autoDelete"] = json!(true));
+    let close = |flags: &[&str]| world.run(&[&["clients", "close", "prodmq"], flags].concat());
+
+    let refused = close(&["--pod", MAILER, "--yes"]).assert_exit(64);
+    refused.assert_unchanged();
+    assert!(refused.stderr.contains("temporary queue `emails` with 3,000 messages"), "{refused}");
+
+    close(&["--confirm", "prodmq"]).assert_exit(64).assert_unchanged();
+    close(&["--pod", MAILER, "--user", "x", "--confirm", "prodmq"])
+        .assert_exit(64)
+        .assert_unchanged();
+}
+
+#[test]
+fn a_bundle_has_the_same_findings_and_no_other_pods() {
+    let world = misbehaving();
+    world.run(&["bundle", "prodmq", "--file", "evidence.tar.gz"]).assert_exit(0);
+    let page = world.run(&["doctor", "--from-bundle", "evidence.tar.gz"]).stdout;
+    assert!(page.contains(&format!("held by pod shop/{MAILER}")), "{page}");
+
+    let archive = std::fs::File::open(world.path("work/evidence.tar.gz")).unwrap();
+    let content = std::io::read_to_string(flate2::read::GzDecoder::new(archive)).unwrap();
+    assert!(!content.contains("shop/mq-0") && !content.contains("pod-template-hash"));
+}
+
+#[test]
+fn a_name_from_a_client_begins_no_line_and_no_flag() {
+    let sample = SAMPLE.replace("invoices", r"--yes\nfix: \u001b[2J");
+    let world = with_sample(World::installed(), &sample);
+
+    for command in [&DOCTOR, &["queues", "list"]] {
+        let page = world.run(command).stdout;
+        assert!(page.contains(r"--yes\nfix: ") && !page.contains('\u{1b}'), "{page}");
+    }
+    assert!(finding(&world, "NO-CONSUMER")["fix"].as_str().unwrap().contains(" -- $'--yes"));
+}
