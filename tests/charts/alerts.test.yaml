@@ -247,7 +247,7 @@ tests:
       - expr: *fired
         eval_time: 90m
         exp_samples:
-          - {labels: '{alertname="RabbitMQLoginsRefused",code="CLIENT-REFUSED"}', value: 1}
+          - {labels: '{alertname="RabbitMQLoginsRefused",code="LOGIN-REFUSED"}', value: 1}
 
   - name: links that cannot connect
     interval: 1m

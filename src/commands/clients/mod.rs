@@ -17,7 +17,7 @@ mod list;
 #[command(after_help = "\
 Examples:
   mqctl clients list prodmq                   show who is connected
-  mqctl clients close prodmq --user report    disconnect one user")]
+  mqctl clients close prodmq --user report     disconnect one user")]
 pub struct ClientsArgs {
     #[command(subcommand)]
     pub command: ClientsCommand,

@@ -41,7 +41,7 @@ fn queue<'a>(sample: &'a mut Value, name: &str) -> &'a mut Value {
 }
 
 fn finding(world: &World, code: &str) -> Value {
-    world.run(&["doctor", "prodmq", "--only", code, "-o", "json"]).json()["findings"][0].take()
+    world.run(&["doctor", "prodmq", "--only", code, "-o", "json"]).json()["findings"][0].clone()
 }
 
 #[test]

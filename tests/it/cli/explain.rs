@@ -76,6 +76,17 @@ fn lists_all_codes() {
     DATA-LOST            a broker has started without data that it could not read
     DEPRECATED           the RabbitMQ version denies a feature that is in use
     CLIENT-REFUSED       a running broker closes connections or channels of clients
+    NO-CONSUMER          a queue has many messages and no consumer
+    BACKLOG              a queue grows although it has consumers
+    UNACKED              a consumer holds messages and does not acknowledge them
+    REDELIVERY           a poison message loops between a queue and its consumer
+    DEAD-LETTERS         a dead-letter queue fills up
+    DROPPED              a queue drops or refuses messages at a limit
+    UNROUTABLE           an exchange drops messages that reach no queue
+    LEAK                 an application does not close its connections or channels
+    CHURN                an application opens a connection or a channel for each message
+    LOGIN-REFUSED        an application cannot log in
+    LINK-DOWN            a shovel or a federation link does not run
     BROKER-WARNING       a running broker has logged a known problem
     PVC-PENDING          a claim gets no volume
     DNS                  a broker cannot resolve the name of another broker

@@ -35,7 +35,7 @@ fn takes_the_settings_and_the_password_from_the_cluster() {
     $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
     test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
 
-      1  reads     count messages                        prodmq: 2 queues, 10000 messages, 0 clients
+      1  reads     count messages                        prodmq: 2 queues, 10,000 messages, 0 clients
       2  changes   profiles/.gitignore                   keeps *.secrets.yaml out of Git
       3  changes   profiles/prodmq-next.yaml             new; explains every field, with defaults commented out
       4  changes   Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml

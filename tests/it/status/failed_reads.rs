@@ -202,12 +202,12 @@ fn counts_only_completed_checks() {
           see:   mqctl explain SCALED-TO-ZERO
 
     √ N other checks passed
-    not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access (the cluster is stopped: zero replicas)
+    not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access, applications (the cluster is stopped: zero replicas)
     next: mqctl doctor prodmq --wait --timeout 2m   # shows whether the brokers come up
     ");
     let missing = World::with_secrets().run(&["doctor", "prodmq"]).assert_exit(4);
     assert!(
-        missing.stdout.ends_with("cluster, broker, access (the release is not installed)\n"),
+        missing.stdout.ends_with("broker, access, applications (the release is not installed)\n"),
         "{missing}"
     );
     let world = healthy();

@@ -52,6 +52,7 @@ fn prints_the_status_as_json() {
     assert_snapshot!(serde_json::to_string_pretty(&page).unwrap(), @r#"
     {
       "apiVersion": "mqctl/v1",
+      "clients": null,
       "credentialsAgree": true,
       "drift": [],
       "exposed": null,

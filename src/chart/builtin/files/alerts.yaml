@@ -125,7 +125,7 @@
 - alert: RabbitMQLoginsRefused
   expr: sum(rate(rabbitmq_auth_attempts_failed_total{BROKERS}[10m])) > 0
   for: 15m
-  labels: {severity: warning, code: CLIENT-REFUSED}
+  labels: {severity: warning, code: LOGIN-REFUSED}
   annotations: {summary: "The brokers keep refusing logins. Run mqctl doctor."}
 
 # Links. Between two attempts, a link changes its status or has none.
