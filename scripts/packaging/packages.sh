@@ -96,7 +96,7 @@ describe_image() {
 
 # The image gets the helm and the kubectl that the tests use.
 make_image() { # PLATFORM
-  local image=$STAGE/image debian
+  local image=$STAGE/image debian restic
   # Each commit gets Debian's current packages. The actions of GitHub need libstdc++.
   debian=$(tool image-root debian_root "$SOURCE_DATE_EPOCH" ca-certificates curl jq libstdc++6)
   mkdir -p "$image"/{tools,mqctl}/usr
@@ -104,6 +104,8 @@ make_image() { # PLATFORM
   install_helm_and_kubectl "$image/tools/usr/local/bin"
   install -D -m 644 LICENSE-APACHE "$image/tools/usr/local/share/doc/helm/LICENSE"
   install -D -m 644 LICENSE-APACHE "$image/tools/usr/local/share/doc/kubectl/LICENSE"
+  restic=$(tool restic from_conda restic=0.18.1)
+  install "$restic/bin/restic" "$image/tools/usr/local/bin"
   cp -r "$STAGE/$1" "$image/mqctl/usr/local"
   ln -s mqctl "$image/mqctl/usr/local/bin/kubectl-mq"
   reproducible_tar -C "$image/tools" usr >"$image/tools.tar"

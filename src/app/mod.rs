@@ -13,8 +13,8 @@ use crate::commands::export::chart;
 use crate::commands::lifecycle::{delete, restart, start, stop, unlock};
 use crate::commands::recover::force_boot;
 use crate::commands::{
-    check, clients, connect, credentials, ctl, definitions, doctor, explain, export, expose, init,
-    inspect, list, logs, migrate, profile, queues, rebuild, recover, status, version,
+    backup, check, clients, connect, credentials, ctl, definitions, doctor, explain, export,
+    expose, init, inspect, list, logs, migrate, profile, queues, rebuild, recover, status, version,
 };
 use crate::context::Context;
 use crate::context::globals::Globals;
@@ -81,6 +81,7 @@ pub enum Command {
     Status(status::StatusArgs),
     Connect(connect::ConnectArgs),
     Clients(clients::ClientsArgs),
+    Backup(backup::BackupArgs),
     Doctor(doctor::DoctorArgs),
     Bundle(bundle::BundleArgs),
     Stop(stop::StopArgs),
@@ -120,6 +121,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::List(args) => list::run(args, context),
         Command::Status(args) => status::run(args, context),
         Command::Connect(args) => connect::run(args, context),
+        Command::Backup(args) => backup::run(args, context),
         Command::Clients(args) => clients::run(args, context),
         Command::Doctor(args) => doctor::run(args, context),
         Command::Bundle(args) => bundle::run(args, context),
@@ -159,6 +161,7 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
         Command::Upgrade(args) if args.recreate_statefulset => OperationKind::RecreateStatefulSet,
         Command::Plan(_) | Command::Upgrade(_) => OperationKind::Upgrade,
         Command::Scale(args) => OperationKind::Scale(args.brokers),
+        Command::Backup(args) => args.operation()?,
         Command::Restart(_) => OperationKind::Restart,
         Command::Stop(_) => OperationKind::Stop,
         Command::Start(_) => OperationKind::Start,
@@ -192,7 +195,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         &[
             ("plan, upgrade", "Preview, then apply a changed profile or a new version"),
             ("credentials", "Show or change the password and the Erlang cookie"),
-            ("definitions", "Back up, restore or sync users, queues and policies"),
+            ("definitions", "Export, import or sync users, queues and policies"),
             ("expose", "Create a Service for clients outside Kubernetes"),
             ("stop, start", "Stop all brokers, and start them again"),
             ("restart, scale", "Restart one broker at a time, or change their number"),
@@ -213,6 +216,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         &[
             ("doctor", "Find the cause of a problem"),
             ("recover", "Repair brokers that do not start, and queues that do not run"),
+            ("backup", "Back up and restore the brokers with their messages"),
             ("explain", "Explain an error code, or search for a word"),
         ],
     ),

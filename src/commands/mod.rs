@@ -1,6 +1,7 @@
 //! One folder for each feature, with its arguments, its reads, its pure planner, its tasks and its
 //! page.
 
+pub(crate) mod backup;
 mod bindings;
 pub(crate) mod check;
 pub(crate) mod clients;

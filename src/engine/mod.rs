@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::chart::ResourceNames;
 use crate::helm::manifest_diff::ObjectChange;
 use crate::kube::op::Op;
+use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::release::state::ClusterState;
@@ -66,6 +67,8 @@ pub struct Plan {
     pub protected: bool,
     /// The Lease that locks the release. `None` if the plan needs no lock.
     pub lease: Option<LeaseRequest>,
+    /// The operation for the record, if the plan is not the main one of its command.
+    pub operation: Option<OperationKind>,
 }
 
 impl Plan {
@@ -97,6 +100,7 @@ impl Plan {
             timeout: profile.timeouts.boot,
             protected: profile.protected || state.secret_annotations.is_protected,
             lease: Some(LeaseRequest::on(profile, state)),
+            operation: None,
         }
     }
 

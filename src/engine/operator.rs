@@ -192,7 +192,7 @@ pub(super) fn effect_of(action: &Action) -> &Effect {
     }
 }
 
-fn deploys(step: &Step) -> bool {
+pub(crate) fn deploys(step: &Step) -> bool {
     step.actions.iter().any(|action| matches!(effect_of(action), Effect::Deploys { .. }))
 }
 

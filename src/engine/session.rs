@@ -1,5 +1,7 @@
 //! Shows a plan, asks for consent and executes the plan.
 
+use std::sync::atomic::Ordering;
+
 use anyhow::Result;
 
 use super::consent::{Consent, require_consent};
@@ -82,6 +84,18 @@ impl Context {
         Ok(self.print_problems(plan, report))
     }
 
+    /// Executes the plan that ends what a failed one has begun, also after Ctrl-C. The consent to
+    /// the failed plan covers it. Returns whether it has succeeded.
+    pub(crate) fn clean_up(&self, plan: impl FnOnce() -> Result<Plan>) -> bool {
+        self.tools.interrupted.store(false, Ordering::SeqCst);
+
+        let outcome = plan().and_then(|plan| {
+            let report = self.execute(&plan, &mut SecretStore::default(), None)?;
+            Ok(self.print_problems(&plan, report))
+        });
+        outcome.unwrap_or_else(|error| output::print_error(&error)) == ExitCode::Success
+    }
+
     /// Executes a plan that only gathers evidence, and returns its finding. Returns `None` with
     /// `--dry-run`, and if the plan `is_optional` and the user cannot or does not confirm it.
     pub(crate) fn run_reading_plan<T: Finding + Default>(
@@ -152,6 +166,7 @@ impl Context {
             ));
         }
 
+        let operation = plan.operation.as_ref().or(operation);
         let lock = ReleaseLease::new(self, plan, operation);
         lock.acquire()?;
         outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;

@@ -243,6 +243,10 @@ pub enum Condition {
     Booted(Vec<String>),
     /// These pods are ready to serve clients.
     Ready(Vec<String>),
+    /// A container has started in each of these pods, so their volumes exist.
+    Started(Vec<String>),
+    /// This helper pod accepts commands.
+    Running(String),
     /// This helper pod has completed. It has its own time limit, because work on a large volume
     /// takes longer than a boot.
     Completed(String, Duration),

@@ -105,6 +105,7 @@ error_codes! {
     Churn = "CHURN",
     LoginRefused = "LOGIN-REFUSED",
     LinkDown = "LINK-DOWN",
+    Backup = "BACKUP",
     BrokerWarning = "BROKER-WARNING",
     PvcPending = "PVC-PENDING",
     Dns = "DNS",

@@ -21,6 +21,9 @@ pub const DELETED_BROKERS: &str = "mqctl/deleted-brokers";
 /// The annotation of mqctl's Secret that lists the Secrets of applications, as `NAMESPACE/NAME`.
 pub const BINDINGS: &str = "mqctl/bindings";
 
+/// The annotation of a claim whose data was moved to it: the creation time of the first claim.
+pub const DATA_SINCE: &str = "mqctl/data-since";
+
 /// The annotation of an application's Secret that names its owner, as `NAMESPACE/RELEASE`.
 pub const BINDING_OF: &str = "mqctl/binding-of";
 

@@ -7,6 +7,8 @@ use serde_json::{Map, Value, json};
 
 use super::kubectl::VOLUME_READER_LABEL;
 
+pub(crate) const CONTAINER: &str = "reader";
+
 /// Runs the script with a time limit. The shell must stay process 1. As process 1, `timeout` of
 /// coreutils 9.8 ends at once with exit code 125, because its child treats a parent with PID 1 as a
 /// missing parent.
@@ -151,7 +153,7 @@ impl HelperPod<'_> {
         });
 
         let mut container = json!({
-            "name": "reader",
+            "name": CONTAINER,
             "image": broker["image"].as_str().unwrap_or(self.image),
             "command": ["sh", "-c", RUN_WITH_TIMEOUT, "reader", self.script, seconds],
             "securityContext": value_or(&broker["securityContext"], restricted),
@@ -183,6 +185,13 @@ impl HelperPod<'_> {
         }
         container
     }
+}
+
+/// Mounts a second volume in the manifest of a helper pod.
+pub(crate) fn add_volume(pod: &mut Value, path: &str, volume: &Value) {
+    let mounts = &mut pod["spec"]["containers"][0]["volumeMounts"];
+    *mounts = json!([mounts[0], {"name": volume["name"], "mountPath": path}]);
+    pod["spec"]["volumes"] = json!([pod["spec"]["volumes"][0], volume]);
 }
 
 /// Returns whether a security context determines the user, either by its id or by the demand that

@@ -29,6 +29,10 @@ pub enum OperationKind {
     Purge,
     Migrate,
     Rebuild,
+    Backup,
+    Restore,
+    /// The first part of an upgrade to another StorageClass or to smaller volumes.
+    MoveVolumes,
     Recover,
     RotatePassword,
     RotateCookie,
@@ -40,8 +44,11 @@ impl OperationKind {
     /// Whether `next` may run while this operation is half done, because it finishes or replaces
     /// it.
     pub(crate) fn allows(&self, next: &Self) -> bool {
-        // The last resorts must always be possible.
-        if matches!(next, Self::Recover | Self::Rebuild | Self::Purge) || next == self {
+        // The last resorts must be possible, but no broker may start on a half-filled volume.
+        let has_whole_volumes = !matches!(self, Self::Restore | Self::MoveVolumes);
+        let is_last_resort = matches!(next, Self::Restore | Self::Purge)
+            || (has_whole_volumes && matches!(next, Self::Recover | Self::Rebuild));
+        if is_last_resort || next == self {
             return true;
         }
 
@@ -65,8 +72,9 @@ impl OperationKind {
                 deploys || deletes || matches!(next, Self::Start | Self::RotateCookie)
             }
             Self::Migrate | Self::Rebuild | Self::Recover | Self::RotatePassword => deletes,
-            // Only a StatefulSet can finish this rotation.
-            Self::RotateCookie => false,
+            Self::MoveVolumes => matches!(next, Self::Upgrade | Self::RecreateStatefulSet),
+            // These cannot be finished after a deletion of the StatefulSet.
+            Self::RotateCookie | Self::Backup | Self::Restore => false,
         }
     }
 
@@ -88,6 +96,6 @@ impl OperationKind {
     /// Whether the operation saves data from its first change to its last, such as a new password
     /// or the path of a backup. That data must outlive a Lease, and serves as the record.
     pub(crate) fn saves_data(&self) -> bool {
-        matches!(self, Self::Rebuild | Self::Recover | Self::RotatePassword)
+        matches!(self, Self::Rebuild | Self::Restore | Self::Recover | Self::RotatePassword)
     }
 }

@@ -24,6 +24,7 @@ pub(crate) use validate::credentials::check_username;
 pub(crate) use validate::even_replicas_warning;
 pub(crate) use validate::values::remove;
 
+pub mod backup;
 mod broker_settings;
 pub(crate) mod default_queue_type;
 pub mod definitions;

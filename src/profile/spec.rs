@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde_json::{Map, Value};
 
 use super::ProfileText;
+use super::backup::BackupSettings;
 use super::discovered::Discovered;
 use super::exemptions::Exemptions;
 use super::exposure::Exposure;
@@ -63,6 +64,7 @@ pub struct Profile {
     pub shortcuts: Vec<Shortcut>,
     pub timeouts: Timeouts,
     pub doctor: Exemptions,
+    pub backup: BackupSettings,
     /// Warnings about settings that are allowed, but may have unwanted effects.
     pub warnings: Vec<Warning>,
     /// Set if the profile has no file, and describes what mqctl has found in the cluster.

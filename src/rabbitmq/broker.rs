@@ -90,6 +90,19 @@ pub enum Function {
     #[strum(serialize = "mqctl_migration:delete_shovels")]
     DeleteShovels,
 
+    #[strum(serialize = "mqctl_backup:describe")]
+    DescribeData,
+    #[strum(serialize = "mqctl_backup:count")]
+    CountMessages,
+    #[strum(serialize = "mqctl_backup:disconnect")]
+    DisconnectClients,
+    #[strum(serialize = "mqctl_backup:stop")]
+    StopBroker,
+    #[strum(serialize = "mqctl_backup:start")]
+    StartBroker,
+    #[strum(serialize = "mqctl_backup:await_leaders")]
+    AwaitLeaders,
+
     #[strum(serialize = "mqctl_members:place")]
     PlaceMembers,
     #[strum(serialize = "mqctl_members:leave")]

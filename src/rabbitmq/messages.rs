@@ -98,6 +98,7 @@ pub(crate) enum Cause {
     Silent,
     Withheld,
     NoOrigin,
+    Fleeting,
     Missing,
     Unsupported,
     Full,

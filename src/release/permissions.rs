@@ -47,6 +47,9 @@ pub(crate) fn install_permissions(profile: &Profile) -> Vec<Permission> {
     if profile.uses_operator() {
         permissions.push(("create", "rabbitmq.com", "rabbitmqclusters"));
     }
+    if profile.backup.schedule.is_some() {
+        permissions.push(("create", "batch", "cronjobs"));
+    }
     permissions
 }
 
@@ -172,6 +175,10 @@ pub(crate) const STRATEGY_PERMISSIONS: [Permission; 5] = [
     ("watch", "apps", "statefulsets"),
     ("patch", "apps", "statefulsets/scale"),
 ];
+
+/// The permissions to move brokers to other volumes, besides those of a recovery.
+pub(crate) const MOVE_PERMISSIONS: [Permission; 2] =
+    [("create", "", "persistentvolumeclaims"), ("delete", "", "persistentvolumeclaims")];
 
 /// The permission that `connect` needs besides reading the release.
 pub(crate) const CONNECT_PERMISSIONS: [Permission; 1] = [("create", "", "pods/portforward")];

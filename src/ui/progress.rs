@@ -2,6 +2,7 @@
 //! progress bar. Elsewhere, each change of state is printed as a line.
 
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -128,6 +129,16 @@ impl Progress {
             self.print_line(&format!("{name} {state}"));
         }
         state.clone_into(&mut line.state);
+    }
+
+    /// Shows how many of `total` bytes were read and the time left, until the reader is dropped.
+    pub(crate) fn reading<R: Read>(&self, reader: R, total: u64) -> impl Read + use<R> {
+        let template = "  {bar:20}  {bytes} of {total_bytes}  {bytes_per_sec}  {eta} left";
+        let bar = match (&self.bars, ProgressStyle::with_template(template)) {
+            (Some(bars), Ok(style)) => bars.add(ProgressBar::new(total).with_style(style)),
+            _ => ProgressBar::hidden(),
+        };
+        bar.wrap_read(reader)
     }
 
     fn new_bar(&self, name: &str) -> Option<ProgressBar> {

@@ -47,6 +47,7 @@ mod upgrade;
 fn main() -> std::process::ExitCode {
     harness::runner::run(vec![
         ("drill", drill::tests()),
+        ("backup", drill::backup::tests()),
         ("migrate", migrate::tests()),
         ("families", families::tests()),
         ("discovery", discovery::tests()),

@@ -27,8 +27,10 @@ storage:
   size: 8Gi
   accessModes: [ReadWriteOnce]
 
-# The DNS domain of the Kubernetes cluster; part of every node name, so never change it later.
+# The DNS domain of the Kubernetes cluster; part of full node names, so never change it later.
 clusterDomain: cluster.local
+# Immutable. portable: without the namespace; full: with it. "" takes what existing volumes record, or else portable.
+nodeNames: ""
 
 resources:
   requests:

@@ -20,6 +20,7 @@ use crate::release::observe::{StateQuery, fetch_state};
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
+use crate::text::printable::one_line;
 use crate::text::{Command, mqctl, text};
 
 /// The plan lists this many applications, and as many queues for each effect.
@@ -107,6 +108,9 @@ fn select<'a>(
         matching.retain(|pod| pod == wanted || pod.ends_with(&format!("/{wanted}")));
         if matching.len() > 1 {
             return Err(refusal(format!("several pods have this name: {}", matching.join(", "))));
+        }
+        if matching.is_empty() && args.pod.len() > 1 {
+            return Err(refusal(format!("no connection matches `{}`", one_line(wanted))));
         }
         pods.extend(matching);
     }

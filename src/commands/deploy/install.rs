@@ -13,6 +13,7 @@ use super::release_change::{Operation, OptIns, ReleaseChange};
 use super::steps::{pending_release, read_back, record_profile, scale, secret_values};
 use super::{network_policies, planner, preconditions, scaling, upgrade_path};
 use crate::chart::lookup::LookupPolicy;
+use crate::commands::backup::{move_volumes, schedule};
 use crate::commands::bindings::Bindings;
 use crate::commands::credentials::certificate;
 use crate::commands::definitions::export_first;
@@ -22,6 +23,7 @@ use crate::context::Context;
 use crate::engine::{Impact, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::operation_record::OperationKind;
 use crate::profile::definitions::{Definitions, DefinitionsFile};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::tls_login::{self, TlsLogin};
@@ -42,8 +44,8 @@ use crate::text::mqctl;
 use crate::ui::output;
 
 /// The installation of the operator or the end of an interrupted rollout, the repair of Helm's
-/// release record, and the adoption of existing objects.
-const MAX_PREREQUISITES: usize = 3;
+/// release record, the adoption of existing objects, and the move to other volumes.
+const MAX_PREREQUISITES: usize = 4;
 
 /// Install a release, or resume an interrupted installation
 ///
@@ -102,11 +104,13 @@ pub(crate) struct PreparedPlan {
     pub(crate) found: ResolvedCredentials,
     /// The plan is a prerequisite. The actual change can be planned only after it.
     pub(crate) is_prerequisite: bool,
+    /// The release whose volumes the plan moves. If that fails, a broker must be started again.
+    moving: Option<Release>,
 }
 
 impl PreparedPlan {
     fn prerequisite(plan: Plan, credentials: ResolvedCredentials) -> Self {
-        Self { plan, found: credentials, is_prerequisite: true }
+        Self { plan, found: credentials, is_prerequisite: true, moving: None }
     }
 }
 
@@ -123,6 +127,9 @@ pub(super) fn run_with_prerequisites(
         }
         let exit_code = context.run_secondary_plan(&next.plan, &mut next.found.secrets)?;
         if exit_code != ExitCode::Success {
+            if let Some(release) = &next.moving {
+                move_volumes::clean_up(context, release);
+            }
             return Ok(exit_code);
         }
         next = prepare()?;
@@ -166,6 +173,10 @@ pub(crate) fn prepare_for(
     let mut state = read_to_change(context, release, operation.is_none(), opt_ins)?;
     state.users = users::fetch(&context.tools, release, &state)?;
 
+    if state.recorded_operation() == Some(OperationKind::MoveVolumes) {
+        return Ok(PreparedPlan::prerequisite(move_volumes::settle(context, release)?, local));
+    }
+
     // Helm must be able to work on the release, and an earlier version step must have ended.
     if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
         return Ok(PreparedPlan::prerequisite(plan, local));
@@ -180,6 +191,14 @@ pub(crate) fn prepare_for(
 
     observe::fetch_interrupted_upgrade(&context.tools, release, &mut state)?;
     let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    if matches!(
+        context.operation,
+        Some(OperationKind::Upgrade | OperationKind::RecreateStatefulSet)
+    ) && let Some(plan) = move_volumes::plan(context, release, &state)?
+    {
+        let moving = Some(release.clone());
+        return Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, credentials) });
+    }
     plan_change(context, release, &state, credentials, operation, opt_ins)
 }
 
@@ -251,6 +270,7 @@ pub(crate) fn plan_change(
     add_tls_steps(context, &mut plan, &change)?;
     if !change.awaits_chart() {
         Bindings { tools: &context.tools, release, state }.add_to(&mut plan)?;
+        plan.steps.extend(schedule::apply(release, state, &preview.objects));
         record_profile::add_to(&mut plan, release, state);
     }
     add_network_warnings(context, &mut plan, &change, &preview.objects)?;
@@ -266,7 +286,7 @@ pub(crate) fn plan_change(
         require_permissions_for(plan.ops(), state, target)?;
     }
 
-    Ok(PreparedPlan { plan, found: credentials, is_prerequisite: false })
+    Ok(PreparedPlan { plan, found: credentials, is_prerequisite: false, moving: None })
 }
 
 /// Reads the secrets that are known without the cluster, and warns if they are easy to get.

@@ -6,6 +6,7 @@ use super::release_change::ReleaseChange;
 use super::steps::{reconfigure, recreate_statefulset};
 use super::summary::summarize;
 use super::upgrade_path;
+use crate::commands::backup::offer;
 use crate::engine::PlanNotes;
 use crate::rabbitmq::alarm;
 use crate::release::drift::{Difference, DriftKind, Remedy};
@@ -105,6 +106,7 @@ pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
             "RabbitMQ does not support a downgrade, so these volumes cannot go back to ",
             old_tag,
         ]);
+        warnings.extend(offer::backup_first(change.release, change.state));
     }
 
     // Every broker reports all alarms of the cluster.

@@ -15,7 +15,6 @@ use crate::release::drift::Difference;
 use crate::release::drift::exposure::ExposeInput;
 use crate::release::lint::LintWarning;
 use crate::release::preview::UpgradePreview;
-use crate::release::queue_type::INITIAL_QUEUE_TYPE;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretKind;
 
@@ -215,11 +214,11 @@ pub(crate) fn chart_values(profile: &Profile, state: &ClusterState) -> Value {
     let mut values = profile.chart_values_for(state.stateful_set.as_ref().map(|set| set.parallel));
 
     // The chart cannot look up the volumes in a dry run.
-    if let Some(queue_type) = state.initial_queue_type()
-        && values[INITIAL_QUEUE_TYPE].as_str().is_none_or(str::is_empty)
-        && profile.builtin_default(INITIAL_QUEUE_TYPE).is_some()
-    {
-        values[INITIAL_QUEUE_TYPE] = queue_type.into();
+    for (key, recorded) in state.volume_settings() {
+        if values[key].as_str().is_none_or(str::is_empty) && profile.builtin_default(key).is_some()
+        {
+            values[key] = recorded.into();
+        }
     }
     values
 }

@@ -11,6 +11,7 @@ use crate::text::{Command, FixStep, Text, mqctl, text};
 
 /// The commands in fixes that find a release in the cluster, or need none.
 const WITHOUT_PROFILE: &[&str] = &[
+    "backup",
     "clients",
     "ctl",
     "definitions",

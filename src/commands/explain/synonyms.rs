@@ -80,14 +80,20 @@ const SYNONYMS: &[Synonyms] = &[
         effect: "changes the password",
     },
     Synonyms {
-        words: "backup dump",
+        words: "backup snapshot",
+        command: "backup create NAME",
+        effect: "saves the brokers with their messages",
+    },
+    Synonyms { words: "restore", command: "backup restore NAME", effect: "restores a backup" },
+    Synonyms {
+        words: "dump",
         command: "definitions export NAME",
         effect: "saves users, queues and policies",
     },
     Synonyms {
-        words: "restore import",
+        words: "import",
         command: "definitions import NAME --file PATH",
-        effect: "restores a backup",
+        effect: "restores users, queues and policies",
     },
     Synonyms {
         words: "import adopt",

@@ -13,8 +13,8 @@ use crate::error::exit_code::ExitCode;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::profile::Release;
 use crate::release::observe::{StateQuery, fetch_state};
-use crate::release::queue_type::{self, INITIAL_QUEUE_TYPE};
 use crate::release::state::ClusterState;
+use crate::release::volume_settings::{self, INITIAL_QUEUE_TYPE};
 use crate::system::process::Program;
 use crate::ui::output;
 use rendering::Rendering;
@@ -128,7 +128,9 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
             .iter()
             .find(|object| object["kind"] == "StatefulSet")
     {
-        values[INITIAL_QUEUE_TYPE] = queue_type::of_stateful_set(set).into();
+        for (key, recorded) in volume_settings::of_stateful_set(set) {
+            values[key] = recorded.into();
+        }
     }
 
     let export = Export { release: &release, destination, state, values, rendering };

@@ -20,7 +20,7 @@ use crate::profile::translate::{Translation, translate};
 use crate::profile::{self, LoadError, Profile, Release};
 use crate::rabbitmq::shovels;
 use crate::release::credentials::{self, CredentialOrigin, ResolvedCredentials};
-use crate::release::queue_type::INITIAL_QUEUE_TYPE;
+use crate::release::volume_settings::INITIAL_QUEUE_TYPE;
 use crate::system::secret::SecretKind;
 use crate::system::secrets_file::secrets_file_path;
 use crate::system::units::ReleaseName;

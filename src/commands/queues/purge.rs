@@ -96,7 +96,13 @@ impl Finding for PurgeResult {
     }
 
     fn result_line(&self) -> Option<String> {
-        let left = self.left.map(|depth| format!("; {} left", depth.ready)).unwrap_or_default();
+        let left = match self.left {
+            Some(depth) if depth.unacked > 0 => {
+                format!("; {} left, and {} unacknowledged", depth.ready, depth.unacked)
+            }
+            Some(depth) => format!("; {} left", depth.ready),
+            None => String::new(),
+        };
         Some(format!("deleted {}{left}", count(self.purged, "message")))
     }
 }

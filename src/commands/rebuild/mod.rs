@@ -13,6 +13,7 @@ use super::deploy::prerequisites;
 use super::deploy::release_change::{Operation, OptIns};
 use super::deploy::steps::pending_release;
 use crate::chart::lookup::LookupPolicy;
+use crate::commands::backup::offer;
 use crate::context::Context;
 use crate::engine::lease;
 use crate::error::exit_code::ExitCode;
@@ -90,7 +91,7 @@ fn abandon(context: &Context, release: &Release) -> Result<ExitCode> {
 
 /// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and
 /// checks that Helm can delete it.
-fn fetch_release(context: &Context, release: &Release) -> Result<ClusterState> {
+pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<ClusterState> {
     let mut state = install::read_to_change(context, release, false, OptIns::default())?;
 
     let mut labelled =
@@ -143,10 +144,13 @@ fn prepare(
         backup: source.import.as_ref().map(|import| import.definitions.file.clone()),
     };
 
+    let offer = offer::before_loss(release, &state).filter(|_| !is_replaced);
+
     // The installation is planned for the cluster as the deletion leaves it.
     let old = (!is_replaced).then(|| state.take_release(&note, &release.profile.image.tag));
     let mut prepared = plan_installation(context, release, state, credentials, old.is_some())?;
 
+    prepared.plan.warnings.extend(offer);
     prepared.plan.warnings.extend(source.warning.map(Text::from));
     if let (Some(exporter), Some(inventory)) = (&exporter, &inventory) {
         prepared.plan.warnings.extend(exporter.unexported_queues(inventory).map(Text::from));
@@ -196,7 +200,7 @@ fn ask_broker(
     Ok(inventory::read(&reply))
 }
 
-fn plan_installation(
+pub(crate) fn plan_installation(
     context: &Context,
     release: &Release,
     mut state: ClusterState,

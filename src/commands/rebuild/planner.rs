@@ -134,7 +134,7 @@ fn annotate(release: &Release, note: &str) -> Op {
 
 /// Returns the steps that delete everything except for the Secrets and the Service that mqctl keeps
 /// outside the release.
-fn delete_cluster(release: &Release, old: &ClusterState) -> Vec<Step> {
+pub(crate) fn delete_cluster(release: &Release, old: &ClusterState) -> Vec<Step> {
     let Release { target, names, .. } = release;
 
     let mut steps = Vec::from_iter(delete_brokers(release, old));

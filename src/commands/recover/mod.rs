@@ -6,6 +6,7 @@ use clap::{Args, ValueEnum};
 use super::definitions::export_first;
 use super::deploy::preconditions::require_started;
 use super::deploy::steps::{pending_release, replaced_secrets};
+use crate::commands::backup::offer;
 use crate::context::Context;
 use crate::engine::Impact;
 use crate::error::exit_code::ExitCode;
@@ -318,6 +319,7 @@ fn run_recovery(
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
         let pods: Vec<&str> = serving.map(|node| node.pod.as_str()).collect();
         export_first::if_possible(context, &mut plan, &pods)?;
+        plan.warnings.extend(offer::restore_instead(&outage.release, &outage.state));
     }
 
     // One confirmation also covers the replacement of saved readings from an earlier outage.

@@ -166,6 +166,7 @@ fn from_replies<'a>(
         if state.has_existing_data() { None } else { discovery::correction(context, target) };
 
     Ok(StatusReport {
+        last_backup: LastBackup::of(context, target, &state),
         correction,
         release,
         state,
@@ -177,7 +178,6 @@ fn from_replies<'a>(
         drift,
         scaled_to_zero,
         failed,
-        last_backup: LastBackup::of(context, target),
     })
 }
 

@@ -52,7 +52,9 @@ pub(crate) fn wait_for(run: &Execution<'_>, condition: &Condition) -> Result<()>
         Condition::WaitingForPeers(pods) => until_each(run, pods, waits_or_serves),
         Condition::Booted(pods) => until_each(run, pods, has_booted),
         Condition::Ready(pods) => until_each(run, pods, |state| *state == PodState::Ready),
-        Condition::Completed(pod, limit) => until_completed(run, pod, *limit),
+        Condition::Completed(pod, limit) => until_phase(run, pod, "Succeeded", *limit),
+        Condition::Running(pod) => until_phase(run, pod, "Running", run.plan.timeout),
+        Condition::Started(pods) => until_each(run, pods, has_started),
     }
 }
 
@@ -103,6 +105,13 @@ fn waits_or_serves(state: &PodState) -> bool {
     )
 }
 
+fn has_started(state: &PodState) -> bool {
+    matches!(
+        state,
+        PodState::HeldBack | PodState::Booting(_) | PodState::Ready | PodState::Crashed(_)
+    )
+}
+
 fn has_booted(state: &PodState) -> bool {
     matches!(state, PodState::Ready | PodState::Booting(StartupComplete))
 }
@@ -132,8 +141,8 @@ fn until_gone(run: &Execution<'_>, pods: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a helper pod has ended. Only its phase shows whether its script succeeded.
-fn until_completed(run: &Execution<'_>, name: &str, limit: Duration) -> Result<()> {
+/// Waits until a helper pod is in this phase. Only that shows whether its script succeeded.
+fn until_phase(run: &Execution<'_>, name: &str, phase: &str, limit: Duration) -> Result<()> {
     let target = &run.plan.target;
     let get = kubectl::get(target, &[format!("pod/{name}")]);
 
@@ -142,7 +151,7 @@ fn until_completed(run: &Execution<'_>, name: &str, limit: Duration) -> Result<(
         let Some(object) = pods.first() else { return Ok(Some(false)) };
         let pod::Pod { status, .. } = objects::read(object)?;
         if status.phase != "Failed" {
-            return Ok(Some(status.phase == "Succeeded"));
+            return Ok(Some(status.phase == phase));
         }
 
         // A pod that the node rejected for lack of resources has no log, but a message.
@@ -155,9 +164,11 @@ fn until_completed(run: &Execution<'_>, name: &str, limit: Duration) -> Result<(
     })?;
 
     if !reached {
+        let verb = if phase == "Running" { "start" } else { "complete" };
         let text =
-            format!("the helper pod `{name}` did not complete within {}", format_duration(limit));
-        return Err(timed_out(text).into());
+            format!("the helper pod `{name}` did not {verb} within {}", format_duration(limit));
+        let events = target.kubectl(&["events", "--for", &format!("pod/{name}")]);
+        return Err(timed_out(text).hint(events.comment("shows why")).into());
     }
     Ok(())
 }

@@ -12,11 +12,15 @@ use crate::kube::permissions::Permission;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
 pub enum Kind {
     ConfigMap,
+    CronJob,
     PersistentVolumeClaim,
     Pod,
     RabbitmqCluster,
+    Role,
+    RoleBinding,
     Secret,
     Service,
+    ServiceAccount,
     StatefulSet,
 }
 
@@ -33,11 +37,15 @@ impl Kind {
     pub(crate) fn permission(self, verb: &'static str) -> Permission {
         match self {
             Self::ConfigMap => (verb, "", "configmaps"),
+            Self::CronJob => (verb, "batch", "cronjobs"),
             Self::PersistentVolumeClaim => (verb, "", "persistentvolumeclaims"),
             Self::Pod => (verb, "", "pods"),
             Self::RabbitmqCluster => (verb, "rabbitmq.com", "rabbitmqclusters"),
+            Self::Role => (verb, "rbac.authorization.k8s.io", "roles"),
+            Self::RoleBinding => (verb, "rbac.authorization.k8s.io", "rolebindings"),
             Self::Secret => (verb, "", "secrets"),
             Self::Service => (verb, "", "services"),
+            Self::ServiceAccount => (verb, "", "serviceaccounts"),
             Self::StatefulSet => (verb, "apps", "statefulsets"),
         }
     }
@@ -55,11 +63,15 @@ impl fmt::Display for ObjectName {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let resource = match self.kind {
             Kind::ConfigMap => "configmap",
+            Kind::CronJob => "cronjob",
             Kind::PersistentVolumeClaim => "persistentvolumeclaim",
             Kind::Pod => "pod",
             Kind::RabbitmqCluster => operator::RESOURCE,
+            Kind::Role => "role",
+            Kind::RoleBinding => "rolebinding",
             Kind::Secret => "secret",
             Kind::Service => "service",
+            Kind::ServiceAccount => "serviceaccount",
             Kind::StatefulSet => "statefulset",
         };
         write!(formatter, "{resource}/{}", self.name)

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use super::Metadata;
 use super::container::Resources;
+use crate::kube::annotations::DATA_SINCE;
 use crate::system::units::{parse_bytes, readable_size};
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -22,7 +23,7 @@ pub struct VolumeClaimSpec {
     pub storage_class_name: String,
     /// Empty if no volume was ever bound.
     pub volume_name: String,
-    access_modes: Vec<String>,
+    pub access_modes: Vec<String>,
     resources: Resources,
 }
 
@@ -44,6 +45,15 @@ impl VolumeClaim {
     /// Returns the requested size, such as `8Gi`.
     pub fn size(&self) -> String {
         readable_size(self.spec.resources.request("storage").unwrap_or_default())
+    }
+
+    /// When the broker has last begun with an empty volume.
+    pub fn data_since(&self) -> &str {
+        self.metadata.annotation(DATA_SINCE).unwrap_or(&self.metadata.creation_timestamp)
+    }
+
+    pub fn was_moved(&self) -> bool {
+        self.metadata.annotation(DATA_SINCE).is_some()
     }
 
     pub fn requested_bytes(&self) -> Option<u64> {

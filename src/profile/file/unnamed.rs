@@ -11,6 +11,8 @@ use crate::ui::output;
 /// The commands that use the only profile. All others need its name, because they can delete data
 /// or lock clients out: an empty variable in `mqctl delete $NAME --yes` must not select a cluster.
 const NAME_IS_OPTIONAL: &[&str] = &[
+    "backup list",
+    "backup verify",
     "bundle",
     "check",
     "clients list",

@@ -89,6 +89,7 @@ fn two_lines_are_a_valid_profile() {
             shortcuts: Vec::new(),
             has_version: false,
             doctor: super::exemptions::Exemptions::default(),
+            backup: super::backup::BackupSettings::default(),
             timeouts: Timeouts {
                 install: Duration::from_secs(600),
                 boot: Duration::from_secs(600)

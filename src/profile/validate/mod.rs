@@ -18,6 +18,7 @@ use settings::ProfileSettings;
 
 pub(super) use users::read_users;
 
+mod backup;
 pub(crate) mod chart;
 pub(crate) mod credentials;
 mod custom_chart;
@@ -113,6 +114,7 @@ pub(super) fn check(
         shortcuts,
         timeouts: file.timeouts.clone(),
         doctor: file.doctor.clone(),
+        backup: file.backup.clone(),
         warnings: Vec::new(),
         discovered: None,
     };

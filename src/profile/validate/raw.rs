@@ -10,6 +10,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde_json::{Map, Value};
 
+use super::backup;
 use super::chart::RawChart;
 use super::credentials::RawCredentials;
 use super::image::RawImage;
@@ -17,6 +18,7 @@ use super::section::{Expected, Section};
 use super::tls::RawTls;
 use super::users::RawUser;
 use super::{DEFAULT_REPLICAS, MAX_REPLICAS, expose, shortcuts, users};
+use crate::profile::backup::BackupSettings;
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
 use crate::profile::exemptions::Exemptions;
@@ -140,6 +142,10 @@ pub(crate) struct RawProfile<'a> {
     /// Exceptions from the warnings of `mqctl doctor` about applications.
     #[schemars(with = "Option<Exemptions>")]
     pub(super) doctor: Exemptions,
+
+    /// Where and when `mqctl backup` stores copies of the brokers.
+    #[schemars(with = "Option<BackupSettings>")]
+    pub(super) backup: BackupSettings,
 }
 
 impl<'a> RawProfile<'a> {
@@ -174,6 +180,7 @@ impl<'a> RawProfile<'a> {
             values: top.mapping("values", errors),
             timeouts: read_timeouts(&top, errors),
             doctor: read_exemptions(&top, errors),
+            backup: backup::read(&top, path, errors),
         }
     }
 }

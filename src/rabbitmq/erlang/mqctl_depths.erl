@@ -3,7 +3,7 @@
 %% RabbitMQ's statistics cover all queues at no cost, but are up to five seconds old. So the largest queues are asked too.
 -module(mqctl_depths).
 
--export([select/1, read/1, are_empty/1, describe/3, folder_size/1]).
+-export([select/1, read/1, are_empty/1, describe/3]).
 
 
 %% `Selection` is `none`, `all`, `active` for the queues with messages or consumers, `notable` for these and the queues
@@ -129,12 +129,12 @@ details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
     Facts = maps:from_list([ Fact || {_, Statistics, _} <- ets:lookup(queue_metrics, Name), {_, Value} = Fact <- Statistics, is_integer(Value) ]),
     Bytes =
         case Type =:= stream andalso (IsNamed orelse rabbit:alarms() =/= []) of
-            true -> folder_size(osiris_log:directory(map_get(name, amqqueue:get_type_state(Queue))));
+            true -> mqctl_files:folder_size(osiris_log:directory(map_get(name, amqqueue:get_type_state(Queue))));
             false -> maps:get(message_bytes, Facts, 0)
         end,
     MayHoldDeadLetters = is_map(Counts) andalso map_get(ready, Counts) > 0 andalso map_get(consumers, Counts) =:= 0,
     #{
-      settings => settings(Queue),
+      settings => mqctl_queues:settings(Queue),
       policies => [ mqctl_text:from_bytes(Policy) || Policy <- [rabbit_policy:name(Queue), rabbit_policy:name_op(Queue)], is_binary(Policy) ],
       bindings => [ [mqctl_text:from_bytes(Exchange), mqctl_text:from_bytes(Key)]
                     || IsNamed orelse MayHoldDeadLetters,
@@ -149,26 +149,3 @@ details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
                 messagesInMemory => maps:get(messages_ram, Facts, 0)
                }
      }.
-
-
-%% The arguments without `x-`, and the policies. Of two numbers the lower one applies, and else the argument.
-settings(Queue) ->
-    Policy = [ Pair || Pairs <- [rabbit_policy:effective_definition(Queue)], Pairs =/= undefined, Pair <- rabbit_data_coercion:to_proplist(Pairs) ],
-    Arguments = [ {Key, Value} || {<<"x-", Key/binary>>, _Type, Value} <- amqqueue:get_arguments(Queue), Key =/= <<"queue-type">> ],
-
-    Add = fun({Key, Value}, Settings) when is_integer(Value) ->
-                  Settings#{mqctl_text:from_bytes(Key) => min(Value, maps:get(Key, Settings, Value))};
-             ({Key, Value}, Settings) when is_binary(Value) ->
-                  Settings#{mqctl_text:from_bytes(Key) => mqctl_text:from_bytes(Value)};
-             ({Key, Value}, Settings) when is_boolean(Value) ->
-                  Settings#{mqctl_text:from_bytes(Key) => Value};
-             (_Other, Settings) ->
-                  Settings
-          end,
-    lists:foldl(Add, #{}, Policy ++ Arguments).
-
-
-%% Bytes.
--spec folder_size(file:filename_all()) -> non_neg_integer().
-folder_size(Folder) ->
-    filelib:fold_files(Folder, "", true, fun(File, Bytes) -> Bytes + filelib:file_size(File) end, 0).

@@ -2,7 +2,7 @@
 -module(mqctl_files).
 
 -export([damaged/0, damaged_in_stream/1, damaged_in_store/1, classic_folder/1, quorum_folders/1, stream_folder/1]).
--export([make_accessible/1, keep_copy/1, set_aside/1]).
+-export([make_accessible/1, keep_copy/1, set_aside/1, folder_size/1]).
 
 -type finding() :: {file:filename(), damaged | forbidden}.
 
@@ -185,3 +185,9 @@ place_of_copy(Path) ->
     Copy = filename:join([Base, "mqctl-copy-of-damaged-files", Time, string:prefix(Path, Base ++ "/")]),
     ok = filelib:ensure_dir(Copy),
     Copy.
+
+
+%% Bytes.
+-spec folder_size(file:filename_all()) -> non_neg_integer().
+folder_size(Folder) ->
+    filelib:fold_files(Folder, "", true, fun(File, Bytes) -> Bytes + filelib:file_size(File) end, 0).

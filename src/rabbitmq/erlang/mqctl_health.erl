@@ -119,7 +119,7 @@ not_in_memory(Queues) ->
 other_data() ->
     Own = mqctl_versions:data_folder(),
     Parent = filename:dirname(Own),
-    [ #{path => mqctl_text:from_bytes(unicode:characters_to_binary(Folder)), bytes => folder_size(Folder)}
+    [ #{path => mqctl_text:from_bytes(unicode:characters_to_binary(Folder)), bytes => mqctl_files:folder_size(Folder)}
       || Name <- filelib:wildcard("*@*", Parent),
          is_other_data(Name, filename:basename(Own)),
          Folder <- [filename:join(Parent, Name)],
@@ -130,7 +130,3 @@ other_data() ->
 -spec is_other_data(string(), string()) -> boolean().
 is_other_data(Name, Own) ->
     Name =/= Own andalso not lists:prefix("mqctl-", Name) andalso not lists:suffix("-upgrade-backup", Name).
-
-
-folder_size(Folder) ->
-    lists:sum(lists:map(fun filelib:file_size/1, filelib:wildcard(filename:join(Folder, "**")))).

@@ -1,7 +1,7 @@
 %% Counts, reads and deletes the messages of one queue.
 -module(mqctl_messages).
 
--export([find/1, peek/1, purge/1, lookup/1, depth/1, setting/2]).
+-export([find/1, peek/1, purge/1, lookup/1, depth/1, setting/2, is_temporary/1]).
 
 -type queue() :: tuple().
 
@@ -36,6 +36,7 @@ describe(Queue) ->
      }.
 
 
+-spec is_temporary(queue()) -> boolean().
 is_temporary(Queue) ->
     amqqueue:get_exclusive_owner(Queue) =/= none orelse amqqueue:is_auto_delete(Queue) orelse
     not amqqueue:is_durable(Queue) orelse setting(Queue, <<"expires">>) =/= null.
@@ -44,8 +45,7 @@ is_temporary(Queue) ->
 %% The lowest value among the argument and the policies.
 -spec setting(queue(), binary()) -> integer() | null.
 setting(Queue, Key) ->
-    Arguments = [ Value || {<<"x-", Name/binary>>, _, Value} <- amqqueue:get_arguments(Queue), Name =:= Key ],
-    hd(lists:sort([ Value || Value <- [rabbit_policy:get(Key, Queue) | Arguments], is_integer(Value) ]) ++ [null]).
+    maps:get(Key, mqctl_queues:settings(Queue), null).
 
 
 %% The counts of the queue, and the `length` and `bytes` to which its limits apply. Returns `null` if it does not answer.

@@ -127,7 +127,7 @@ route(Source, Destination, Ids, Messages) ->
             origin -> lists:unzip(mqctl_message:to_origins(Messages));
             _ -> {lists:duplicate(length(Ids), Destination), Messages}
         end,
-    Targets = [ {Name, target(Source, Name)} || Name <- lists:usort(Names) ],
+    Targets = [ {Name, if_safe(Destination, target(Source, Name))} || Name <- lists:usort(Names) ],
 
     Unlimited = maps:from_list([ {Name, Queue} || {Name, {Queue, unlimited, unlimited}} <- Targets ]),
     case map_size(Unlimited) =:= length(Targets) of
@@ -163,6 +163,18 @@ target(Source, Name) ->
         {ok, Queue} -> with_room(Queue, mqctl_queues:type(Queue));
         _ -> {obstacle, obstacle(missing, Name)}
     end.
+
+
+%% The plan names the risks of a given target. No one has agreed to those of an origin.
+if_safe(origin, {Queue, _Length, _Bytes} = Target) ->
+    Settings = mqctl_queues:settings(Queue),
+    DeletesExpired = is_map_key(<<"message-ttl">>, Settings) andalso not is_map_key(<<"dead-letter-exchange">>, Settings),
+    case DeletesExpired orelse mqctl_messages:is_temporary(Queue) of
+        true -> {obstacle, obstacle(fleeting, name(Queue))};
+        false -> Target
+    end;
+if_safe(_Destination, Target) ->
+    Target.
 
 
 with_room(Queue, Type) when Type =:= classic; Type =:= quorum ->

@@ -5,7 +5,7 @@
 -module(mqctl_queues).
 
 -export([list/1, report/2, all/0, shared/0, streams/0, type/1, names/1, title/1, members/1, current/1, declared_size/1, counts/1]).
--export([is_impaired/2, has_opened_files/1, roles/1]).
+-export([is_impaired/2, has_opened_files/1, roles/1, settings/1]).
 
 -type queue() :: tuple().
 
@@ -288,3 +288,21 @@ unacknowledged(Queue) ->
             [{_, _, Recent, _, _}] = ask(Broker, ets, lookup, [queue_coarse_metrics, amqqueue:get_name(Queue)]),
             Recent
     end.
+
+
+%% The arguments without `x-`, and the policies. Of two numbers the lower one applies, and else the argument.
+-spec settings(queue()) -> map().
+settings(Queue) ->
+    Policy = [ Pair || Pairs <- [rabbit_policy:effective_definition(Queue)], Pairs =/= undefined, Pair <- rabbit_data_coercion:to_proplist(Pairs) ],
+    Arguments = [ {Key, Value} || {<<"x-", Key/binary>>, _Type, Value} <- amqqueue:get_arguments(Queue), Key =/= <<"queue-type">> ],
+
+    Add = fun({Key, Value}, Settings) when is_integer(Value) ->
+                  Settings#{mqctl_text:from_bytes(Key) => min(Value, maps:get(Key, Settings, Value))};
+             ({Key, Value}, Settings) when is_binary(Value) ->
+                  Settings#{mqctl_text:from_bytes(Key) => mqctl_text:from_bytes(Value)};
+             ({Key, Value}, Settings) when is_boolean(Value) ->
+                  Settings#{mqctl_text:from_bytes(Key) => Value};
+             (_Other, Settings) ->
+                  Settings
+          end,
+    lists:foldl(Add, #{}, Policy ++ Arguments).

@@ -78,4 +78,4 @@ usage(memory) ->
 usage(disk) ->
     Folder = mqctl_versions:data_folder(),
     {ok, Names} = file:list_dir(Folder),
-    maps:from_list([ {unicode:characters_to_binary(Name), mqctl_depths:folder_size(filename:join(Folder, Name))} || Name <- Names ]).
+    maps:from_list([ {unicode:characters_to_binary(Name), mqctl_files:folder_size(filename:join(Folder, Name))} || Name <- Names ]).

@@ -11,7 +11,9 @@ use crate::text::{Style, text};
 use crate::ui::page::Page;
 
 pub use difference::{Difference, DriftKind, Remedy};
-pub(crate) use objects::{policy, replicas, requests_size, storage, storage_class, username};
+pub(crate) use objects::{
+    claims_to_move, policy, replicas, requests_size, storage, storage_class, username,
+};
 pub(crate) use settings::{awaiting_restart, is_lacking};
 
 mod broker;

@@ -5,6 +5,7 @@ use super::{Difference, DriftInput, DriftKind, Remedy, exposure};
 use crate::chart::{self, ChartRef};
 use crate::profile::helm::expected_digest;
 use crate::profile::{Image, Profile};
+use crate::release::state::ClusterState;
 use crate::release::state::{BrokerSet, VolumeClaim};
 use crate::system::units::{count, parse_bytes, readable_size};
 use crate::text::mqctl;
@@ -212,7 +213,9 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option
     };
 
     let mut message = format!("{volumes_have} {live}, the profile wants {desired}");
-    let remedy = if parse_bytes(&live).is_some_and(|bytes| bytes > desired.bytes()) {
+    let remedy = if let Some(remedy) = move_volumes(input) {
+        remedy
+    } else if parse_bytes(&live).is_some_and(|bytes| bytes > desired.bytes()) {
         message += ", and volumes cannot shrink";
         Remedy::Profile(format!("storage: {{size: {live}}}"))
     } else if set.is_some_and(|set| requests_size(set, profile)) {
@@ -227,6 +230,36 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option
     };
     let difference = Difference::new(DriftKind::Storage, subject, message, remedy);
     Some(difference.between(desired.as_str(), live))
+}
+
+/// The claims of running brokers that have another class than the profile, or are larger.
+///
+/// A claim that someone has enlarged by hand stays: only a change of the profile begins a move.
+pub(crate) fn claims_to_move<'a>(
+    profile: &Profile,
+    state: &'a ClusterState,
+) -> Vec<&'a VolumeClaim> {
+    let Some(set) = state.stateful_set.as_ref().filter(|_| !state.needs_adoption()) else {
+        return Vec::new();
+    };
+    let storage = &profile.storage;
+    let differs = |class: &str, bytes: Option<u64>| {
+        storage.class.as_ref().is_some_and(|desired| desired != class)
+            || bytes > Some(storage.size.bytes())
+    };
+
+    let template_bytes = template_size(set).and_then(|size| parse_bytes(&size));
+    let is_changed = differs(template_class(set).unwrap_or_default(), template_bytes);
+    let claims = state.claims.iter().filter(|claim| is_changed || claim.was_moved());
+    claims
+        .filter(|claim| differs(&claim.spec.storage_class_name, claim.requested_bytes()))
+        .collect()
+}
+
+fn move_volumes(input: &DriftInput<'_>) -> Option<Remedy> {
+    claims_to_move(input.profile(), input.state).first()?;
+    let upgrade = mqctl!["upgrade", input.profile().name];
+    Some(Remedy::Command(upgrade.comment("copies the data to new volumes")))
 }
 
 /// Whether new claims of the StatefulSet get the size of the profile.
@@ -294,7 +327,8 @@ pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> 
         DriftKind::StorageClass,
         subject,
         format!("the volumes have class {live}, the profile wants {desired}"),
-        Remedy::Profile(format!("storage: {{class: {live}}}")),
+        move_volumes(input)
+            .unwrap_or_else(|| Remedy::Profile(format!("storage: {{class: {live}}}"))),
     );
     Some(difference.between(desired, live))
 }

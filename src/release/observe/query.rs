@@ -8,6 +8,7 @@ use crate::kube::{operator, permissions};
 use crate::profile::Release;
 use crate::release::permissions::{LEASE_PERMISSIONS, OPERATOR_PERMISSIONS};
 use crate::release::readable::require_whole;
+use crate::release::state::backup::BackupJob;
 use crate::release::state::operator::not_installed;
 use crate::release::state::{Baseline, ClusterState, Existence};
 use crate::system::machine;
@@ -16,10 +17,14 @@ use crate::system::secret::SecretStore;
 
 /// How kubectl names the objects whose read may be refused. Namespaces and StorageClasses are
 /// cluster-wide: many users may not read them, and mqctl can work without them. A command that
-/// changes nothing does not need the Lease. For all other commands the permission check names what
-/// is missing.
-const OPTIONAL_OBJECTS: [&str; 3] =
-    ["namespaces \"", "storageclasses.storage.k8s.io \"", "leases.coordination.k8s.io "];
+/// changes nothing needs neither Lease nor `CronJob`. For all other commands the permission check
+/// names what is missing.
+const OPTIONAL_OBJECTS: [&str; 4] = [
+    "cronjobs.batch \"",
+    "namespaces \"",
+    "storageclasses.storage.k8s.io \"",
+    "leases.coordination.k8s.io ",
+];
 
 /// The release whose state is fetched, and the permissions to check.
 pub(crate) struct StateQuery<'a> {
@@ -108,6 +113,9 @@ impl<'a> StateQuery<'a> {
         }
         if profile.certificate.is_generated {
             objects.push(format!("secret/{}", profile.authority_secret()));
+        }
+        if profile.backup.schedule.is_some() {
+            objects.push(format!("cronjob/{}", BackupJob::name(&target.release)));
         }
         if let Some(name) = self.storage_class {
             objects.push(format!("storageclass/{name}"));

@@ -61,6 +61,7 @@ impl ClusterState {
                 self.namespace_deletion = objects::read::<Namespace>(object)?.deletion_blockers();
             }
             "StorageClass" => self.storage_class = Existence::Present,
+            "CronJob" => self.backup_job = Some(objects::read(object)?),
             "Event" => self.events.push(objects::read(object)?),
             _ => {}
         }

@@ -1,5 +1,7 @@
 //! The state of a release in the cluster at one moment. `observe` fetches it.
 
+use std::collections::BTreeMap;
+
 use super::tls_secret::TlsSecret;
 use super::users::UserState;
 use crate::chart::ResourceNames;
@@ -32,6 +34,7 @@ pub use secret_annotations::{
 pub use stateful_set::BrokerSet;
 pub use unfinished::Unfinished;
 
+pub mod backup;
 mod baseline;
 mod from_objects;
 pub(crate) mod operator;
@@ -106,6 +109,8 @@ pub struct ClusterState {
     pub namespace_deletion: Option<String>,
     /// It is `Unknown` unless the query names a StorageClass.
     pub storage_class: Existence,
+    /// It is read only if the profile has a schedule.
+    pub backup_job: Option<backup::BackupJob>,
 
     // `from_objects` fills these after a query for an outage.
     /// mqctl's own ConfigMap with the saved evidence of an outage. `fetch_recovery_note` and
@@ -149,6 +154,8 @@ pub struct ClusterState {
     /// The events of the namespace and of the nodes. Only `doctor` fetches them, and only if a pod
     /// is not ready.
     pub events: Vec<Event>,
+    /// What the volumes of a backup had recorded. `backup restore` sets this for its installation.
+    pub restored_annotations: Option<BTreeMap<String, String>>,
 }
 
 /// Whether an object exists. `Unknown` if the user lacks the permission to read it.

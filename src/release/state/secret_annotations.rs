@@ -3,11 +3,13 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::backup::{self, BackupNote, RestoreNote};
 use crate::chart::SecretField;
 use crate::kube::annotations::{BINDINGS, BOOTED_TAG, DELETED_BROKERS, PROFILE, PROTECTED};
 use crate::kube::objects::SecretObject;
 use crate::kube::rebuild_note::REBUILD;
 use crate::system::secret::SecretKind;
+use crate::system::timestamp::Timestamp;
 
 /// The annotation of mqctl's Secret with the image tag that the volumes were created for. It
 /// remains after the release is deleted.
@@ -64,6 +66,13 @@ pub struct SecretAnnotations {
     pub is_protected: bool,
     /// The number of brokers that the release had when it was deleted.
     pub deleted_brokers: Option<u32>,
+    pub last_backup: Option<BackupNote>,
+    /// When a backup has last failed.
+    pub failed_backup: Option<Timestamp>,
+    /// The restore that is unfinished.
+    pub restore: Option<RestoreNote>,
+    /// Is set if mqctl may have created a `CronJob` for backups.
+    pub backup_schedule: Option<String>,
 }
 
 impl SecretAnnotations {
@@ -94,6 +103,12 @@ impl SecretAnnotations {
             rebuild: annotation(REBUILD),
             is_protected: annotation(PROTECTED).is_some(),
             deleted_brokers: annotation(DELETED_BROKERS).and_then(|number| number.parse().ok()),
+            last_backup: annotation(backup::LAST_BACKUP)
+                .and_then(|note| serde_json::from_str(&note).ok()),
+            failed_backup: annotation(backup::FAILED_BACKUP)
+                .and_then(|time| Timestamp::read(&time)),
+            restore: annotation(backup::RESTORE).and_then(|note| serde_json::from_str(&note).ok()),
+            backup_schedule: annotation(backup::SCHEDULE),
         }
     }
 }

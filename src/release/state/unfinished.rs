@@ -40,6 +40,9 @@ impl ClusterState {
     /// The operation in progress. Data that an operation has saved counts even if the Lease was
     /// deleted. A recovery may run within a rotation, and has to be finished first.
     fn operation(&self) -> Option<OperationKind> {
+        if self.secret_annotations.restore.is_some() {
+            return Some(OperationKind::Restore);
+        }
         if self.rebuild().is_some() {
             return Some(OperationKind::Rebuild);
         }
@@ -49,7 +52,12 @@ impl ClusterState {
         if let Some(secret) = self.secret_annotations.rotation {
             return Some(OperationKind::rotation_of(secret));
         }
-        if self.awaits_stateful_set().is_some() {
+
+        let copies_volumes = matches!(
+            self.recorded_operation(),
+            Some(OperationKind::Backup | OperationKind::MoveVolumes)
+        );
+        if self.awaits_stateful_set().is_some() && !copies_volumes {
             return Some(OperationKind::RecreateStatefulSet);
         }
 
@@ -138,6 +146,18 @@ impl Unfinished {
                 ("the purge", mqctl!["delete", name, "--purge"], Some(mqctl!["install", name]))
             }
             OperationKind::Rebuild => with_abandon("a rebuild", mqctl!["rebuild", name]),
+            OperationKind::Backup => {
+                ("a backup that stops brokers", mqctl!["backup", "create", name, "--abandon"], None)
+            }
+            OperationKind::Restore => {
+                let restore = mqctl!["backup", "restore", name];
+                let note = state.secret_annotations.restore.as_ref();
+                let finish = note.map_or(restore.clone(), |note| note.backup.restore_command(name));
+                ("a restore", finish, Some(restore.args(["--abandon"])))
+            }
+            OperationKind::MoveVolumes => {
+                ("the move of the volumes", mqctl!["upgrade", name], None)
+            }
             OperationKind::Recover => with_abandon(recovery.as_str(), mqctl!["recover", name]),
             OperationKind::RotatePassword => {
                 with_abandon("the rotation of the password", mqctl!["credentials", "rotate", name])
@@ -183,7 +203,10 @@ impl Unfinished {
         let finding = Finding::error(ErrorCode::Unfinished, &self.description)
             .evidence("mqctl's record of the operation; no process works on it")
             .fix(fix);
-        if matches!(self.kind, OperationKind::Rebuild | OperationKind::Purge) {
+        if matches!(
+            self.kind,
+            OperationKind::Rebuild | OperationKind::Restore | OperationKind::Purge
+        ) {
             return finding.risk("finishing it deletes the old volumes with their messages");
         }
         finding

@@ -23,6 +23,7 @@ use crate::ui::{output, spinner};
 pub(crate) use stdin::compress;
 pub use stdin::{Stdin, StdinPart, StdinSource};
 
+mod pipe;
 pub(crate) mod recording;
 mod stdin;
 mod stream;
@@ -44,6 +45,8 @@ pub enum Program {
     Kubectl,
     /// Reports whether a secrets file is tracked. mqctl works without Git.
     Git,
+    /// Stores backups, unless they go to a folder.
+    Restic,
     /// The command that prints a secret, as the profile names it.
     Named(String),
 }
@@ -54,6 +57,7 @@ impl Program {
             Self::Helm => "helm",
             Self::Kubectl => "kubectl",
             Self::Git => "git",
+            Self::Restic => "restic",
             Self::Named(name) => name,
         }
     }
@@ -228,6 +232,7 @@ impl CommandRunner {
 
         let hint = match program {
             Program::Helm => "install helm 3.8 or later: https://helm.sh/docs/intro/install",
+            Program::Restic => "install restic 0.17 or later (https://restic.net), or use a folder",
             _ => "install kubectl: https://kubernetes.io/docs/tasks/tools",
         };
         Err(Failure::new(ErrorKind::Unreachable, format!("`{name}` is not on PATH"))
@@ -382,11 +387,22 @@ impl CommandRunner {
         self.run_attached(call.program.name(), &args, variable.as_slice())
     }
 
-    /// Builds the command with the settings that all child processes share: standard input from
-    /// mqctl only, messages in English, and no environment variable with a secret of the profile.
+    /// A child process without input gets an empty one. It never reads from the user's terminal or
+    /// the input of a pipeline.
     fn expression(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<Expression> {
-        anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
+        let expression = self.without_input(call)?;
         let input = call.stdin.fill(secrets)?;
+        Ok(if input.is_empty() {
+            expression.stdin_null()
+        } else {
+            expression.stdin_bytes(input.to_vec())
+        })
+    }
+
+    /// Builds the command with the settings that all child processes share: messages in English,
+    /// and no environment variable with a secret of the profile.
+    fn without_input(&self, call: &CommandSpec) -> Result<Expression> {
+        anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
         let (args, kubeconfig) = self.with_pinned_kubeconfig(call);
 
         let program = call.program.name();
@@ -401,13 +417,6 @@ impl CommandRunner {
             }
         };
 
-        // A child process without input gets an empty one. It never reads from the user's terminal
-        // or the input of a pipeline.
-        expression = if input.is_empty() {
-            expression.stdin_null()
-        } else {
-            expression.stdin_bytes(input.to_vec())
-        };
         if let Some(copy) = kubeconfig {
             expression = expression.env("KUBECONFIG", copy);
         }

@@ -50,7 +50,7 @@ impl CommandRunner {
         })
     }
 
-    fn read_while_running(
+    pub(super) fn read_while_running(
         &self,
         call: &CommandSpec,
         stops: &(dyn Fn() -> bool + Sync),

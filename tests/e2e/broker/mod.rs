@@ -53,6 +53,7 @@ fn each_function(world: &mut World) {
     users(&caller);
     queues(&caller);
     messages(&caller);
+    backup(&caller);
     definitions(&caller);
     migration(&caller);
     members(&caller);
@@ -233,6 +234,24 @@ fn messages(caller: &Caller<'_>) {
 
     assert_eq!(caller.call(Function::PurgeQueue, json!({"queue": classic}))["purged"], 3);
     caller.client().send("Grüße 中", Kind::Classic, 2);
+}
+
+fn backup(caller: &Caller<'_>) {
+    let data = caller.call(Function::DescribeData, json!({}));
+    assert_eq!(data["folder"], "/var/lib/rabbitmq/mnesia/rabbit@mq-0.mq-headless");
+    assert_eq!(data["otherFolders"], json!([]));
+
+    caller.call(Function::DisconnectClients, json!({}));
+    let census = caller.call(Function::CountMessages, json!({}));
+    assert_eq!([0, 1, 2].map(|index| census["queues"][index]["messages"].clone()), [2, 5, 3]);
+
+    caller.call(Function::StopBroker, json!({}));
+    caller.assert_fails(Function::AwaitLeaders, json!({"size": 1}), "not running");
+    let has_started = |_| {
+        caller.try_call(Function::StartBroker, json!({"seconds": 20})).is_ok()
+            && caller.try_call(Function::AwaitLeaders, json!({"size": 1})).is_ok()
+    };
+    assert!((0..30).any(has_started));
 }
 
 fn definitions(caller: &Caller<'_>) {

@@ -143,6 +143,11 @@ impl Ledger {
         Traffic { is_over, thread: Some(thread) }
     }
 
+    /// The same book, for the release in which a backup was restored.
+    pub(super) fn moved_to(&self, world: &World) -> Self {
+        Self { namespace: world.namespace.0.clone(), ..self.clone() }
+    }
+
     /// Declares an exchange and publishes messages through this broker. Brokers that are down know
     /// nothing of them.
     pub(super) fn write_through(&self, pod: &str) {
@@ -199,6 +204,16 @@ impl Ledger {
 
         let mut book = self.book();
         let confirmed = book.messages.remove(queue).unwrap_or_default();
+        let mut seen = BTreeSet::new();
+        if !consumed
+            .iter()
+            .filter(|number| confirmed.contains(number) && seen.insert(**number))
+            .is_sorted()
+        {
+            return Err(format!("`{queue}` has changed the order on {pod}: {consumed:?}"));
+        }
+
+        let consumed = BTreeSet::from_iter(consumed);
         if queue == STREAM {
             book.messages.insert(queue.to_owned(), &confirmed & &consumed);
         }
@@ -358,7 +373,7 @@ async fn declare_exchange(channel: &Channel, name: &str, passive: bool) -> lapin
 }
 
 /// Returns the numbers of all messages up to the last one, or up to a silence.
-async fn consume(channel: &Channel, queue: &str, last: u64) -> lapin::Result<BTreeSet<u64>> {
+async fn consume(channel: &Channel, queue: &str, last: u64) -> lapin::Result<Vec<u64>> {
     let mut arguments = FieldTable::default();
     if queue == STREAM {
         arguments.insert("x-stream-offset".into(), AMQPValue::LongString("first".into()));
@@ -368,12 +383,12 @@ async fn consume(channel: &Channel, queue: &str, last: u64) -> lapin::Result<BTr
         .basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), arguments)
         .await?;
 
-    let mut consumed = BTreeSet::new();
+    let mut consumed = Vec::new();
     while !consumed.contains(&last)
         && let Ok(Some(delivery)) = timeout(PATIENCE, deliveries.next()).await
     {
         let delivery = delivery?;
-        consumed.insert(
+        consumed.push(
             String::from_utf8_lossy(&delivery.data)
                 .parse()
                 .expect("only the ledger publishes here"),

@@ -13,6 +13,7 @@
 
 pub(crate) mod advice;
 mod applications;
+pub(crate) mod backup;
 mod faults;
 mod ledger;
 mod release;

@@ -8,6 +8,7 @@ use fastrand::Rng;
 use serde_json::json;
 
 use super::advice::shell;
+use super::backup;
 use super::faults::{self, Fault, SOAKED};
 use super::ledger::Loss;
 use super::release::Release;
@@ -17,7 +18,9 @@ use crate::harness::running::{Running, becomes};
 use crate::harness::setup::Setup;
 
 /// What people type. None of it may lose anything.
-const COMMANDS: [&str; 9] = [
+const COMMANDS: [&str; 11] = [
+    "mqctl backup create mq --repository backups",
+    "mqctl backup create mq --repository backups --cold",
     "mqctl restart mq",
     "mqctl stop mq",
     "mqctl start mq",
@@ -35,6 +38,8 @@ const LATEST_KILL: u64 = 30;
 enum Round {
     Fault(Fault),
     Command(&'static str),
+    /// A backup under traffic, and its restore over the release.
+    Restore,
     /// A command is killed after some seconds. People then rarely type the same one again.
     Killed {
         command: &'static str,
@@ -92,7 +97,7 @@ impl Round {
     /// Uses nothing but the seed, so that a seed always gives the same rounds.
     fn draw(setup: Setup, random: &mut Rng) -> Self {
         let command = |random: &mut Rng| random.choice(COMMANDS).expect("a command");
-        match random.u8(0..5) {
+        match random.u8(0..6) {
             0 | 1 => {
                 let fits = |fault: &Fault| {
                     fault.setup == setup && fault.leaves_whole && fault.remedy.is_none()
@@ -101,6 +106,7 @@ impl Round {
                 Self::Fault(random.choice(faults).expect("the drill has rows for this setup"))
             }
             2 => Self::Command(command(random)),
+            3 => Self::Restore,
             _ => Self::Killed {
                 command: command(random),
                 seconds: random.u64(1..=LATEST_KILL),
@@ -112,6 +118,7 @@ impl Round {
     fn describe(&self) -> String {
         match self {
             Self::Fault(fault) => format!("fault: {}", fault.name),
+            Self::Restore => "backup and restore".to_owned(),
             Self::Command(command) => (*command).to_owned(),
             Self::Killed { command, seconds, next } => {
                 format!(
@@ -126,6 +133,7 @@ impl Round {
     fn play(&self, release: &mut Release) -> Vec<String> {
         let commands = match *self {
             Self::Fault(ref fault) => return release.drill(fault),
+            Self::Restore => return backup::round_trip(release),
             Self::Command(command) => vec![(command, STEP)],
             Self::Killed { command, seconds, next } => [(command, Duration::from_secs(seconds))]
                 .into_iter()

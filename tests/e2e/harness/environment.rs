@@ -90,7 +90,7 @@ pub(crate) fn install_runners() {
     output(cluster_script("prepare").arg("runners"));
 }
 
-fn cluster_script(name: &str) -> Command {
+pub(crate) fn cluster_script(name: &str) -> Command {
     Command::new(Path::new(crate::program::REPOSITORY).join("tests/cluster").join(name))
 }
 

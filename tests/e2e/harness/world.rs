@@ -25,6 +25,8 @@ pub(crate) struct World {
     pub(crate) profile: Value,
     /// Replaces the kubeconfig of the suite.
     pub(crate) kubeconfig: Option<PathBuf>,
+    /// Further environment variables of all commands.
+    pub(crate) variables: Vec<(&'static str, String)>,
     /// The number of mqctl commands so far.
     pub(crate) commands: Cell<usize>,
     folder: TempDir,
@@ -43,8 +45,9 @@ impl World {
         std::os::unix::fs::symlink(helm.program(), folder.path().join("bin/helm")).expect("a link");
         let namespace = Namespace::new(test);
         let profile = profile(&namespace.0, tag, replicas);
-        let (commands, took) = Default::default();
-        let world = Self { namespace, profile, kubeconfig: None, commands, folder, helm, took };
+        let (variables, commands, took) = Default::default();
+        let world =
+            Self { namespace, profile, kubeconfig: None, variables, commands, folder, helm, took };
         world.write_profile();
         world
     }
@@ -119,7 +122,7 @@ impl World {
         });
         command.env("PATH", path).env("HOME", root.join("home")).env("TMPDIR", root.join("tmp"));
         command.envs(self.kubeconfig.iter().map(|file| ("KUBECONFIG", file)));
-        command.current_dir(self.work());
+        command.envs(self.variables.clone()).current_dir(self.work());
         command
     }
 
@@ -174,10 +177,15 @@ impl World {
         self.pods()[ordinal as usize]
     }
 
-    /// Returns the pods of the brokers that the profile asks for, up to three.
+    /// Returns the pods of the brokers that the profile asks for, up to five.
     pub(crate) fn brokers(&self) -> Vec<&'static str> {
         let replicas = self.profile["replicas"].as_u64().expect("the suite says how many");
-        self.pods().into_iter().zip(0..replicas).map(|(pod, _)| pod).collect()
+        self.pods()
+            .into_iter()
+            .chain(["mq-3", "mq-4"])
+            .zip(0..replicas)
+            .map(|(pod, _)| pod)
+            .collect()
     }
 
     /// Returns the name of a broker's volume claim.

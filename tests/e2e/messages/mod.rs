@@ -137,6 +137,12 @@ fn deliveries_count_anew(world: &World, client: &Client) {
         await_ready(world, client, &dead, 1);
         queues(world, "move", &[&dead, "--to-origin"]).expect(0);
     }
+
+    client.reject(&origin, 1, false);
+    let policy = format!(r#"rabbitmqctl set_policy {origin} '^{origin}$' '{{"expires": 900000}}'"#);
+    world.namespace.shell(world.pod(0), &policy);
+    let refused = queues(world, "move", &[&dead, "--to-origin"]).expect(1);
+    follow(world, &refused.assert_stderr(&["is temporary"]).stderr).expect(0);
     client.assert_has(&origin, 0..1);
 }
 

@@ -89,6 +89,10 @@ fn spares_a_stream_a_delay_and_a_consumer_that_has_just_begun() {
     let delay = changed(|sample| queue(sample, "invoices")["settings"] = settings);
     assert_eq!(finding(&delay, "NO-CONSUMER"), Value::Null);
 
+    let settings = json!({"message-ttl": 86_400_000, "dead-letter-exchange": "dead"});
+    let work = changed(|sample| queue(sample, "invoices")["settings"] = settings);
+    assert_eq!(finding(&work, "NO-CONSUMER")["subjects"], json!(["invoices"]));
+
     let recent = changed(|sample| {
         let pending = sample["pending"].as_array_mut().unwrap().iter_mut();
         for held in pending.flat_map(|channel| channel["held"].as_array_mut().unwrap()) {
@@ -160,6 +164,7 @@ fn closing_needs_the_name_and_announces_a_deleted_queue() {
     refused.assert_unchanged();
     assert!(refused.stderr.contains("temporary queue `emails` with 3,000 messages"), "{refused}");
 
+    close(&["--pod", MAILER, "--pod", "typo", "--dry-run"]).assert_exit(64);
     close(&["--confirm", "prodmq"]).assert_exit(64).assert_unchanged();
     close(&["--pod", MAILER, "--user", "x", "--confirm", "prodmq"])
         .assert_exit(64)

@@ -341,6 +341,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Churn
         | ErrorCode::LoginRefused
         | ErrorCode::LinkDown
+        | ErrorCode::Backup
         | ErrorCode::Partition
         | ErrorCode::NodeLost
         | ErrorCode::NodeWarning

@@ -10,8 +10,8 @@ fn synonyms_lead_to_the_right_command() {
     let world = World::new();
     for (word, command) in [
         ("uninstall", "delete"),
-        ("restore", "definitions import"),
-        ("backup", "definitions export"),
+        ("restore", "backup restore"),
+        ("dump", "definitions export"),
         ("apply", "upgrade"),
         ("get", "list"),
         ("ui", "connect NAME --ui"),

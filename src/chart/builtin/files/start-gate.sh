@@ -58,6 +58,15 @@ END
   esac
 }
 
+# /etc/hosts has only the full name of the pod. The broker and the CLI must find the short one without DNS too, which learns
+# of a new pod late. Stream clients in other namespaces need the full name.
+lay_portable_name() {
+  echo "$MQCTL_POD_IP $MQCTL_PORTABLE_HOST" >"$HOME/hosts"
+  printf '{hosts_file, "%s"}.\n{lookup, [file, native]}.\n' "$HOME/hosts" >>"$HOME/erl_inetrc"
+  grep -q inetrc "$HOME/erl.args" || printf '%s\n' "-kernel inetrc \\\"$HOME/erl_inetrc\\\"" >>"$HOME/erl.args"
+  echo "[{rabbitmq_stream, [{advertised_host, <<\"$(hostname -f)\">>}]}]." >"$HOME/stream-host.config"
+}
+
 # HTTP listeners accept only IPv4 by default; the other listeners accept both. The address `::` stands for both, but a
 # kernel without IPv6 rejects it.
 lay_listeners() {
@@ -113,6 +122,7 @@ if held; then wait_while_held; fi
 refuse_empty
 lay_cookie
 lay_network
+if [ -n "${MQCTL_PORTABLE_HOST:-}" ]; then lay_portable_name; fi
 lay_listeners
 lay_default_user
 if [ -n "${MQCTL_TLS_PEER_NAME:-}" ]; then encrypt_distribution; fi

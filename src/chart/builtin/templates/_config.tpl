@@ -50,7 +50,7 @@ they restart no pod: members read it at their next start, and need it at their f
 {{- define "mqctl-rabbitmq.config.cluster" -}}
 cluster_formation.peer_discovery_backend = classic_config
 {{- range $i := until (int .Values.replicas) }}
-cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ $.Release.Name }}-{{ $i }}.{{ include "mqctl-rabbitmq.domain" $ }}
+cluster_formation.classic_config.nodes.{{ add $i 1 }} = rabbit@{{ $.Release.Name }}-{{ $i }}.{{ include "mqctl-rabbitmq.nodeDomain" $ }}
 {{- end }}
 cluster_formation.target_cluster_size_hint = {{ int .Values.replicas }}
 {{- if ge (int .Values.replicas) 3 }}

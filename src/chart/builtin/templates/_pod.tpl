@@ -73,6 +73,9 @@ volumes:
     - {name: MQCTL_HOLD, value: {{ .Release.Name }}-hold}
     - {name: MQCTL_SECRET, value: {{ .Values.credentials.existingSecret | quote }}}
     - {name: HOME, value: /mqctl/home}
+    {{- if include "mqctl-rabbitmq.hasPortableNames" . }}
+    - {name: MQCTL_PORTABLE_HOST, value: $(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.nodeDomain" . }}}
+    {{- end }}
     {{- if (.Values.tls).betweenNodes }}
     - {name: MQCTL_TLS_PEER_NAME, value: {{ .Release.Name }}.{{ .Release.Namespace }}.svc}
     {{- end }}
@@ -167,11 +170,14 @@ volumes:
 # start-gate writes this file if the pod has an IPv6 address. The broker reads it before the files in conf.d.
 - {name: RABBITMQ_CONFIG_FILE, value: /mqctl/home/ipv6.conf}
 - {name: RABBITMQ_USE_LONGNAME, value: "true"}
-- {name: RABBITMQ_NODENAME, value: rabbit@$(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.domain" . }}}
+- {name: RABBITMQ_NODENAME, value: rabbit@$(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.nodeDomain" . }}}
 - {name: RABBITMQ_LOGS, value: "-"}
 # A CLI call is a VM of its own beside the broker: one scheduler that does not spin is enough for it.
 - {name: RABBITMQ_CTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.cliTlsArguments" . }}}
 {{- $streams := empty .Values.stream.brokers | ternary "" "-config /mqctl/streams/$(MQCTL_POD_NAME) " }}
+{{- if include "mqctl-rabbitmq.hasPortableNames" . }}
+{{- $streams = print "-config /mqctl/home/stream-host " $streams }}
+{{- end }}
 # User and password for the first boot on a blank volume, laid by start-gate; there is no `guest` then.
 - {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user%s %s%s" (include "mqctl-rabbitmq.tlsArguments" .) $streams .Values.erlangArguments | trim | quote }}}
 {{- with .Values.extraEnv }}

@@ -12,6 +12,26 @@ data
 {{ .Release.Name }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* Not empty if the node names lack the namespace, so that a backup runs in any namespace. The search path of the pods
+completes them. The claims record the choice, because a broker with another name does not find its data. */}}
+{{- define "mqctl-rabbitmq.hasPortableNames" -}}
+{{- $names := .Values.nodeNames | default "portable" -}}
+{{- if not .Values.nodeNames -}}
+{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) -}}
+{{- $names = dig "metadata" "annotations" "mqctl/node-names" "full" . -}}
+{{- end -}}
+{{- end -}}
+{{- if eq $names "portable" }}true{{ end -}}
+{{- end }}
+
+{{- define "mqctl-rabbitmq.nodeDomain" -}}
+{{- if include "mqctl-rabbitmq.hasPortableNames" . -}}
+{{ .Release.Name }}-headless
+{{- else -}}
+{{ include "mqctl-rabbitmq.domain" . }}
+{{- end -}}
+{{- end }}
+
 {{- define "mqctl-rabbitmq.selector" -}}
 app.kubernetes.io/name: rabbitmq
 app.kubernetes.io/instance: {{ .Release.Name }}

@@ -36,8 +36,16 @@ spec:
         name: data
         labels:
           {{- include "mqctl-rabbitmq.stableLabels" . | nindent 10 }}
-        {{- if eq (include "mqctl-rabbitmq.initialQueueType" .) "quorum" }}
-        annotations: {mqctl/initial-queue-type: quorum}
+        {{- $isQuorum := eq (include "mqctl-rabbitmq.initialQueueType" .) "quorum" }}
+        {{- $isPortable := include "mqctl-rabbitmq.hasPortableNames" . }}
+        {{- if or $isQuorum $isPortable }}
+        annotations:
+          {{- if $isQuorum }}
+          mqctl/initial-queue-type: quorum
+          {{- end }}
+          {{- if $isPortable }}
+          mqctl/node-names: portable
+          {{- end }}
         {{- end }}
       spec:
         accessModes: {{ toJson .Values.storage.accessModes }}

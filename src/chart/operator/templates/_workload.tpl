@@ -13,6 +13,10 @@ persistence
 {{ .Release.Name }}-nodes.{{ .Release.Namespace }}
 {{- end }}
 
+{{- define "mqctl-rabbitmq.nodeDomain" -}}
+{{ include "mqctl-rabbitmq.domain" . }}
+{{- end }}
+
 {{- define "mqctl-rabbitmq.selector" -}}
 app.kubernetes.io/name: {{ .Release.Name | quote }}
 app.kubernetes.io/part-of: rabbitmq

@@ -14,12 +14,12 @@ use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{FieldChange, ManifestDiff};
 use crate::kube::{kubectl, recovery};
 use crate::profile::Release;
-use crate::release::drift::{self, Remedy};
+use crate::release::drift;
 use crate::release::preview::UpgradePreview;
 use crate::release::state::{VolumeClaim, recovery_note};
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units;
-use crate::text::{mqctl, text};
+use crate::text::mqctl;
 
 /// What an immutable field of a StatefulSet is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +45,7 @@ impl ImmutableField {
         match template.and_then(|rest| rest.split_once("].")) {
             Some((_, "spec.resources.requests.storage")) => Self::Size,
             Some((_, "spec.storageClassName")) => Self::Class,
+            Some((_, field)) if field.contains("mqctl/node-names") => Self::Identity,
             Some(_) => Self::Claims,
             None => Self::Identity,
         }
@@ -54,9 +55,9 @@ impl ImmutableField {
     fn effect(self) -> &'static str {
         match self {
             Self::Policy => "no pod restarts; takes effect the next time all pods start",
-            Self::Size => "also for new volume claims",
+            Self::Size | Self::Class => "also for new volume claims",
             Self::Claims => "only for new volume claims; existing ones keep their values",
-            Self::Class | Self::Identity => "",
+            Self::Identity => "",
         }
     }
 
@@ -78,7 +79,23 @@ fn immutable_changes(changes: &ManifestDiff) -> impl Iterator<Item = &FieldChang
 /// Whether this plan recreates the StatefulSet: an immutable field changes, and the user has
 /// allowed it.
 pub(crate) fn recreates(change: &ReleaseChange<'_>) -> bool {
-    change.opt_ins.recreate && change.preview().is_some_and(is_needed)
+    change.preview().is_some_and(|preview| {
+        is_needed(preview) && (change.opt_ins.recreate || ends_a_move(change, &preview.changes))
+    })
+}
+
+/// Whether the template only follows volumes that have moved already.
+fn ends_a_move(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> bool {
+    let is_storage = |field: &FieldChange| {
+        matches!(
+            ImmutableField::from_path(&field.path),
+            ImmutableField::Size | ImmutableField::Class
+        )
+    };
+    change.state.claims.iter().any(VolumeClaim::was_moved)
+        && too_small_claims(change).is_empty()
+        && !changes.immutable.is_empty()
+        && immutable_changes(changes).all(is_storage)
 }
 
 fn is_needed(preview: &UpgradePreview) -> bool {
@@ -190,10 +207,9 @@ pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     let changes = &change.preview().filter(|preview| is_needed(preview))?.changes;
 
     let impossible = other_identity(change, changes)
-        .or_else(|| other_class(change, changes))
-        .or_else(|| shrinks(change, changes))
+        .or_else(|| other_volumes(change, changes))
         .or_else(|| cannot_grow(change));
-    if impossible.is_some() || change.opt_ins.recreate {
+    if impossible.is_some() || recreates(change) {
         return impossible;
     }
     Some(not_allowed(change, changes))
@@ -207,27 +223,21 @@ fn other_identity(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<
     ))
 }
 
-fn other_class(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
-    let field = ImmutableField::Class.find_in(changes)?;
-    let from = field.from.as_deref().unwrap_or("the default");
-    let to = field.to.as_deref().unwrap_or("the default");
+/// The volumes must have moved before the template changes.
+fn other_volumes(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
+    let input = drift_input(change);
+    let set = change.state.stateful_set.as_ref();
+    let desired = Some(change.release.profile.storage.size.bytes());
+    let shrinks = ImmutableField::Size.find_in(changes).is_some()
+        && change.state.claims.iter().any(|claim| claim.requested_bytes() > desired);
 
-    let message = format!("`storage.class`: existing volumes cannot change from {from} to {to}");
-    Some(match change.release.profile.storage.class.as_deref() {
-        Some(class) => needs_new_volumes(change, &message, &["--storage-class", class]),
-        None => needs_new_volumes(change, &message, &[]),
-    })
-}
-
-fn shrinks(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
-    ImmutableField::Size.find_in(changes)?;
-    let difference = drift::storage(&drift_input(change), None)?;
-    if !matches!(difference.remedy, Remedy::Profile(_)) {
-        return None;
-    }
-
-    let size = change.release.profile.storage.size.as_str();
-    Some(needs_new_volumes(change, &difference.message, &["--size", size]))
+    let difference = if shrinks {
+        drift::storage(&input, set)?
+    } else {
+        ImmutableField::Class.find_in(changes)?;
+        drift::storage_class(&input, set)?
+    };
+    Some(refusal(ErrorCode::Volumes, &difference.message).hint(difference.remedy.text()))
 }
 
 fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
@@ -239,8 +249,10 @@ fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
             "`storage.size`: cannot enlarge `{}`: its StorageClass `{}` lacks allowVolumeExpansion",
             claim.metadata.name, claim.spec.storage_class_name
         );
-        let size = change.release.profile.storage.size.as_str();
-        return Some(needs_new_volumes(change, &message, &["--size", size]));
+        let failure = refusal(ErrorCode::Volumes, &message)
+            .hint("restore the old `storage` in the profile")
+            .hint("or also set another `storage.class`; the upgrade then copies the data");
+        return Some(failure);
     }
 
     // Any other reason, such as a quota, is reported like a failed call.
@@ -293,17 +305,6 @@ fn describe(field: &FieldChange) -> String {
     let from = field.from.as_deref().unwrap_or("nothing");
     let to = field.to.as_deref().unwrap_or("nothing");
     format!("{} from {from} to {to}", field.path)
-}
-
-/// The refusal of a storage change that is impossible for existing volumes. The alternative is a
-/// second release, which `mqctl init` creates with these flags.
-fn needs_new_volumes(change: &ReleaseChange<'_>, message: &str, init_flags: &[&str]) -> Failure {
-    let init = mqctl!["init", format!("{}-new", change.release.profile.name)].args(init_flags);
-    let explain = mqctl!["explain", ErrorCode::Volumes].offline();
-
-    refusal(ErrorCode::Volumes, message)
-        .hint("restore the old `storage` in the profile")
-        .hint(text![init.comment("a second release with new volumes: see "), explain])
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use applications::{backlog, connections, consumers, links, losses};
 mod access;
 mod alarms;
 mod applications;
+mod backup;
 mod boot;
 mod broker;
 mod certificate;
@@ -134,6 +135,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Deletion, Broker(deletion::deleted_claim)),
     (Layer::Deletion, Release(operator::owned_claims)),
     (Layer::Deletion, Release(release::unfinished_wait)),
+    (Layer::Deletion, Release(backup::missing)),
     (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention, ErrorCode::NodeName])),
 ];
 

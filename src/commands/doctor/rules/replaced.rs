@@ -127,5 +127,5 @@ fn was_peer_before(peer: &BrokerSnapshot, pod: &str, created: Timestamp) -> bool
 }
 
 fn volume_creation(broker: &BrokerSnapshot) -> Option<Timestamp> {
-    Timestamp::read(&broker.claim.as_ref()?.metadata.creation_timestamp)
+    Timestamp::read(broker.claim.as_ref()?.data_since())
 }

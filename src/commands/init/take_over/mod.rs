@@ -34,7 +34,7 @@ pub(crate) mod helm_release;
 pub mod planner;
 pub mod pod_secrets;
 pub(super) mod refusals;
-mod restore;
+pub(crate) mod restore;
 mod to_profile;
 
 /// The chart that the user has named for the release.

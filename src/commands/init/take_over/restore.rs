@@ -25,6 +25,7 @@ use crate::profile::draft::ProfileDraft;
 use crate::profile::{self, Profile, edit, record};
 use crate::release::credentials;
 use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::text::{Text, printable};
@@ -83,6 +84,23 @@ pub(super) fn run(
         ..Plan::new("init", &release, &state, steps)
     };
     context.run_plan(&plan, &mut secrets)
+}
+
+/// The plan that writes the profile of a backup.
+pub(crate) fn plan_file(context: &Context, text: String, path: &Path) -> Result<Plan> {
+    let draft = parse(context, text, path)?;
+    let release = context.release(draft.profile.clone())?;
+    let files = read_files(&draft, false)?;
+
+    let detail = "from the backup".to_owned();
+    let mut steps = Vec::from_iter(write_profile(&files)?.map(|step| Step { detail, ..step }));
+    steps.extend(write_rule(&files));
+    Ok(Plan {
+        summary: about(&draft.profile),
+        warnings: local_inputs(&draft.profile),
+        lease: None,
+        ..Plan::new("backup restore", &release, &ClusterState::default(), steps)
+    })
 }
 
 /// Makes the profile name the release on which it was found. The file and the kube context may have

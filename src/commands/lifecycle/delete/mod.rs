@@ -3,6 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 
+use crate::commands::backup::schedule;
 use crate::commands::bindings::Bindings;
 use crate::commands::definitions::export_first;
 use crate::commands::deploy::preconditions::deletes_volumes;
@@ -61,6 +62,7 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
         let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
         plan.steps.splice(0..0, bindings.delete_all()?);
     }
+    plan.steps.splice(0..0, schedule::delete(&release, &state));
     let migration_step = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
     plan.steps.splice(0..0, migration_step);
 

@@ -125,7 +125,10 @@ fn step(profile: &str, source: &LiveQueue, target: Option<&LiveQueue>, total: u6
 
 fn risk_of_loss(LiveQueue { name, facts, .. }: &LiveQueue) -> Option<String> {
     if let Some(ttl) = facts.message_ttl {
-        return Some(format!("messages in {name} expire after {ttl} ms"));
+        return Some(format!(
+            "messages in {name} expire after {ttl} ms; even with a dead-letter exchange, RabbitMQ \
+             then deletes those that would return to a queue that has dropped them before"
+        ));
     }
     facts.is_temporary.then(|| format!("{name} is temporary, and its messages end with it"))
 }

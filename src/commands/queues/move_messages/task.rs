@@ -84,6 +84,9 @@ impl MoveMessages {
             Cause::Silent => format!("{queue} does not answer"),
             Cause::Withheld => format!("{queue} delivers only to its other consumers"),
             Cause::NoOrigin => "the next message is no dead letter of another queue".to_owned(),
+            Cause::Fleeting => {
+                format!("the origin {queue} is temporary, or deletes expired messages")
+            }
             Cause::Missing => format!("the target of the next message, {queue}, does not exist"),
             Cause::Unsupported => format!("{queue} is neither a classic nor a quorum queue"),
             Cause::Full => format!("{queue} has reached its length limit"),
@@ -95,6 +98,10 @@ impl MoveMessages {
                 mqctl!["doctor", self.profile].into()
             }
             Cause::Withheld => "stop these consumers first".into(),
+            Cause::Fleeting => self
+                .source
+                .command("move", &self.profile, &[&format!("--to={}", obstacle.queue)])
+                .comment("sends all messages there, if you accept that"),
             Cause::Full => MAKE_ROOM.into(),
             Cause::NoOrigin | Cause::Missing | Cause::Unsupported => self
                 .source

@@ -5,7 +5,9 @@ use anyhow::Result;
 
 use super::outage::Outage;
 use super::print_verdict;
+use crate::commands::backup::offer;
 use crate::context::Context;
+use crate::engine::Impact;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::rabbitmq::queues;
@@ -46,9 +48,13 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
     let answers = &outage.health.answers;
-    let Some(plan) = repair_queues(release, state, &cluster, answers, may_empty, timeout)? else {
+    let Some(mut plan) = repair_queues(release, state, &cluster, answers, may_empty, timeout)?
+    else {
         return Ok(print_verdict(context, &outage));
     };
+    if plan.impact() == Impact::Destructive {
+        plan.warnings.extend(offer::restore_instead(release, state));
+    }
 
     let faults = queue_faults::find(&cluster, &state.expected_pods(&release.names));
     let mut page = Page::from("all brokers run, but need a repair");

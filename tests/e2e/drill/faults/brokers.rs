@@ -75,7 +75,7 @@ fn force_load_file(release: &mut Release) {
     release
         .world
         .namespace
-        .shell("mq-1", "cd /var/lib/rabbitmq/mnesia/rabbit@mq-1.*.local && touch force_load");
+        .shell("mq-1", "cd /var/lib/rabbitmq/mnesia/rabbit@mq-1.mq-headless && touch force_load");
 }
 
 fn hanging_command(release: &mut Release) {

@@ -124,7 +124,7 @@ pub(super) fn rows() -> Vec<Fault> {
                 "a damage that mqctl does not know",
                 ON_MNESIA,
                 |release| {
-                    damage(release, "cd rabbit@*.local; rm rabbit_serial; mkdir rabbit_serial");
+                    damage(release, "cd rabbit@*-headless; rm rabbit_serial; mkdir rabbit_serial");
                 },
                 "NOT-READY",
             )
@@ -280,7 +280,7 @@ fn repair_store(release: &mut Release) {
 
 /// The lock matters only while a step of the upgrade is missing. This one changes no data.
 fn lock(release: &mut Release) {
-    let script = r"cd rabbit@*.local; touch schema_upgrade_lock
+    let script = r"cd rabbit@*-headless; touch schema_upgrade_lock
         sed -z -i -E 's/persistent_bytes,|,\s*persistent_bytes//' schema_version";
     damage(release, script);
 }

@@ -75,6 +75,7 @@ fn no_name_server(release: &mut Release) {
     change_all_pods(release, &spec);
 }
 
+/// Only full node names contain the domain.
 fn other_domain(release: &mut Release) {
     release.world.set_field("/values/clusterDomain", json!("corp.test"));
     let ran = release.world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "20s"]);

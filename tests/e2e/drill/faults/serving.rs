@@ -137,7 +137,7 @@ fn wrong_port(release: &mut Release) {
 /// A volume that is restored into another namespace looks like this.
 fn other_data(release: &mut Release) {
     let copy = "cd /var/lib/rabbitmq/mnesia && \
-                cp -a rabbit@mq-0.*.local rabbit@mq-0.mq-headless.old.svc.cluster.local";
+                cp -a rabbit@mq-0.mq-headless rabbit@mq-0.mq-headless.old.svc.cluster.local";
     release.world.namespace.shell("mq-0", copy);
 }
 

@@ -14,6 +14,8 @@ const MANY: u64 = 1000;
 const MANY_DEAD_LETTERS: u64 = 100;
 /// Seconds. A backlog that the consumers could clear in this time is only a burst.
 const BURST: f64 = 30.0;
+/// Milliseconds. A longer time to live is the last resort of a work queue, and no delay for a retry.
+const LONGEST_DELAY: u64 = 3_600_000;
 /// Bytes for the properties and the index entry of a message. This is an estimate.
 const DISK_OVERHEAD: u64 = 250;
 /// Bytes. Source: RabbitMQ documentation, Quorum Queues, "Resource Use".
@@ -55,7 +57,7 @@ pub(crate) fn dead_letters(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
     let send_back = queue.id.command("move", name, &["--to-origin"]);
     let title = format!("{} has {} dead letters", queue.id, format_number(messages));
     let finding = Finding::warning(ErrorCode::DeadLetters, title)
-        .evidence(format!("it takes the dead letters of {}", named(&names)))
+        .evidence(format!("dead letters can reach it from {}", named(&names)))
         .evidence(outlook(snapshot, queue))
         .evidence_lines(blame(snapshot, "rejected by", rejecting))
         .fix(with_remark(
@@ -110,13 +112,18 @@ fn unconsumed(queue: &QueueTraffic, many: u64) -> Option<u64> {
 
 /// The usual way to retry later: messages wait without a consumer until they expire.
 fn is_delay(queue: &QueueTraffic) -> bool {
-    queue.number("message-ttl").is_some()
+    queue.number("message-ttl").is_some_and(|ttl| ttl <= LONGEST_DELAY)
         && queue.text("dead-letter-exchange").is_some()
         && !has_consumer(queue)
 }
 
 /// The queues whose dead letters can reach this one.
 fn dead_letter_sources<'a>(snapshot: &'a Snapshot, queue: &QueueTraffic) -> Vec<&'a QueueTraffic> {
+    // A work queue may get its retries that way.
+    if !queue.clients(Flow::is_publisher).is_empty() {
+        return Vec::new();
+    }
+
     let reaches_queue = |source: &QueueTraffic| {
         let Some(target) = source.text("dead-letter-exchange") else { return false };
         let mut bindings = queue.bindings.iter().filter(|(exchange, _)| exchange == target);

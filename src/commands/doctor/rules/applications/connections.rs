@@ -127,20 +127,20 @@ pub(crate) fn earlier_churn(snapshot: &Snapshot) -> Option<Finding> {
 pub(crate) fn refused_logins(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding> {
     let applications = &snapshot.applications;
     let traffic = &applications.traffic;
+    let of_all = traffic.count(Counter::RefusedLogins);
+    let goes_on = of_all.recent > 0 && of_all.total >= REFUSED_LOGINS as u64;
 
-    // A pod that is connected by now has got the right password.
+    // A pod that is connected has got the right password by now, or keeps an old connection.
     let mut refused = clients.to_vec();
     refused.retain(|id| {
         let client = &traffic.clients[*id];
         let is_cured = client.connections > 0 && applications.addresses.pod(&id.address).is_some();
-        client.refused_logins > 0 && !is_cured
+        client.refused_logins > 0 && (goes_on || !is_cured)
     });
     let application = applications.addresses.application(&refused.first()?.address);
 
     // The lines that mqctl reads of a busy log may span only seconds.
     let attempts = traffic.sum(&refused, |client| client.refused_logins);
-    let of_all = traffic.count(Counter::RefusedLogins);
-    let goes_on = of_all.recent > 0 && of_all.total >= REFUSED_LOGINS as u64;
     if attempts < REFUSED_LOGINS && !goes_on {
         return None;
     }

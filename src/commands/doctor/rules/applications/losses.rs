@@ -22,12 +22,21 @@ pub(crate) fn length_limit(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
     let overflows =
         queue.incoming() > queue.outgoing() + queue.growth() || traffic.lacks_statistics;
 
+    let has_other_cause = || {
+        let mut full = traffic.queues.values().filter(|other| reached_limit(other).is_some());
+        full.any(|other| other.text("dead-letter-exchange").is_none())
+    };
     let effect = match (queue.text("overflow"), queue.text("dead-letter-exchange")) {
         (Some("reject-publish" | "reject-publish-dlx"), _) if queue.incoming() > 0.0 => {
             "refuses new messages"
         }
         (None | Some("drop-head"), None) if overflows && dropped.recent > 0 => {
             "drops its oldest messages"
+        }
+        (None | Some("drop-head"), Some(_))
+            if overflows && dropped.recent > 0 && !has_other_cause() =>
+        {
+            "drops its oldest messages if its dead-letter exchange is missing"
         }
         _ => return None,
     };

@@ -1,0 +1,254 @@
+//! `mqctl backup create NAME`
+
+use std::slice;
+
+use anyhow::Result;
+use clap::Args;
+
+use super::RepositoryArgs;
+use super::counts::Census;
+use super::manifest::{BrokerCopy, FORMAT, Manifest};
+use super::offline::{self, Offline};
+use super::repository::{Backup, Entry, Repository};
+use crate::commands::deploy::preconditions::{refusal, require_running_set, unread_queues};
+use crate::commands::lifecycle::restart::fetch_queues;
+use crate::context::Context;
+use crate::engine::{Plan, lease};
+use crate::error::code::ErrorCode;
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::operation_record::OperationKind;
+use crate::profile::{Profile, Release, record};
+use crate::rabbitmq::broker::{self, Function};
+use crate::release::observe::{
+    StateQuery, fetch_for_recovery, fetch_git_sync, require_permissions_for,
+};
+use crate::release::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
+use crate::release::state::ClusterState;
+use crate::release::{credentials, discovery, lint};
+use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::timestamp::Timestamp;
+use crate::text::printable::one_line;
+use crate::text::{mqctl, text};
+use crate::ui::output;
+use planner::CreateInput;
+
+mod planner;
+mod tasks;
+
+/// Copy the volume of each broker while it is stopped
+///
+/// Stops one broker at a time, so that quorum queues and streams keep serving. The classic queues of
+/// a broker are away during its copy, and lose their transient messages, as in any restart.
+///
+/// If the backup fails, mqctl starts the brokers again. If mqctl is killed, the same command does
+/// that first.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl backup create prodmq --repository backups     store it in a folder
+  mqctl backup create prodmq --cold                   copy one exact moment")]
+pub struct CreateArgs {
+    #[command(flatten)]
+    pub place: RepositoryArgs,
+    /// Stop all brokers together, to copy one exact moment
+    #[arg(long)]
+    pub cold: bool,
+    /// Keep only this many backups (default: `backup.keep`, or all)
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    pub keep: Option<u32>,
+    /// Only start the brokers that an interrupted backup has stopped
+    #[arg(long, conflicts_with_all = ["cold", "keep"])]
+    pub abandon: bool,
+}
+
+pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
+    let release = discovery::load(context, args.place.name.as_deref())?;
+    discovery::require_stateful_set(&release)?;
+    context.require_kubectl()?;
+    let (mut release, mut state) = fetch(context, release)?;
+
+    // This comes before the repository, whose problems must not keep a broker stopped.
+    let is_interrupted = state.recorded_operation() == Some(OperationKind::Backup);
+    if args.abandon || (is_interrupted && context.globals.dry_run) {
+        return context
+            .run_plan(&start_again(context, &release, &state), &mut SecretStore::default());
+    }
+    if is_interrupted {
+        let plan = start_again(context, &release, &state);
+        let exit_code = context.run_secondary_plan(&plan, &mut SecretStore::default())?;
+        if exit_code != ExitCode::Success {
+            return Ok(exit_code);
+        }
+        (release, state) = fetch(context, release)?;
+    }
+
+    let repository = args.place.open(context, &release)?;
+    let mut secrets = match state.secret.take() {
+        Some(in_cluster) => in_cluster,
+        None => credentials::local_to_compare(context, &release.profile)?.secrets,
+    };
+    let plan = plan(args, context, &release, &state, repository, &secrets)?;
+    let exit_code = context.run_plan(&plan, &mut secrets)?;
+    if exit_code != ExitCode::Success {
+        let abandon = mqctl!["backup", "create", release.profile.name, "--abandon"];
+        let has_started = context.clean_up(|| {
+            let (release, state) = fetch(context, release)?;
+            Ok(start_again(context, &release, &state))
+        });
+        if !has_started {
+            output::print_warning(text!["a broker may still be stopped; start it: ", abandon]);
+        }
+    }
+    Ok(exit_code)
+}
+
+/// Returns the release with as many brokers as it has, which the profile may not say. Helm is not
+/// asked, so a scheduled backup need not read Helm's Secrets.
+pub(super) fn fetch(context: &Context, release: Release) -> Result<(Release, ClusterState)> {
+    let permissions = [&RECOVER_PERMISSIONS[..], &MOVE_PERMISSIONS].concat();
+    let query = StateQuery::new(&release, &permissions);
+    let mut state = lease::fetch_when_free(context, &query, fetch_for_recovery)?;
+
+    let set = offline::stateful_set(&state).unwrap_or_default();
+    let replicas = u32::try_from(set["spec"]["replicas"].as_u64().unwrap_or_default())?;
+    if replicas > 0 && replicas != release.profile.replicas {
+        return fetch(
+            context,
+            Release::new(Profile { replicas, ..release.profile }, release.target),
+        );
+    }
+
+    fetch_git_sync(&context.tools, &release.target, &mut state)?;
+    Ok((release, state))
+}
+
+fn start_again(context: &Context, release: &Release, state: &ClusterState) -> Plan {
+    let now = Timestamp(context.now().as_second());
+    let timeout = context.timeout_or(release.profile.timeouts.boot);
+    Plan { timeout, ..planner::start_again(release, state, now) }
+}
+
+fn plan(
+    args: &CreateArgs,
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    repository: Repository,
+    secrets: &SecretStore,
+) -> Result<Plan> {
+    let Release { profile, target, names } = release;
+    let set = &require_running_set(release, state)?.manifest;
+    let forecast = lint::of_profile(release, slice::from_ref(set));
+    lint::require_lasting_data(release, &forecast, "a backup")?;
+
+    let mut earlier = repository.entries(&target.release)?;
+    earlier.retain(|entry| entry.namespace == target.namespace);
+
+    let offline = Offline { release, state, set };
+    let copies = describe_brokers(context, release, state)?;
+    let cluster = fetch_queues(context, release, Some(&names.pods[0]))?
+        .map_err(|reason| unread_queues(profile, &reason))?;
+    let reply = context.tools.run(&Census::command(target, &names.pods[0]), secrets)?;
+    let census: Census = broker::read(&reply).map_err(|reason| unread_queues(profile, &reason))?;
+
+    let now = context.now();
+    let is_cold = args.cold || profile.backup.cold || planner::reason_for_cold(&copies).is_some();
+    let manifest = Manifest {
+        began: Timestamp(now.as_second()),
+        is_cold,
+        copies,
+        queues: census.queues,
+        password_fingerprint: secrets.get(SecretKind::Password).map(|it| it.fingerprint().long()),
+        ..describe_release(&offline)
+    };
+    repository.require_room(manifest.bytes())?;
+
+    let backup = Backup { repository, entry: Entry::new(target, now), manifest };
+    let verify = mqctl!["backup", "verify", profile.name].args(args.place.flag());
+    let next_steps = vec![text![format!("backup {} is complete.   ", backup.entry.id), verify]];
+    let keep = args.keep.or(profile.backup.keep);
+
+    // A copy within the pods needs only `exec`, which has just worked.
+    let needs_permissions = offline.needs_helper_pods();
+    let plan = planner::create(CreateInput { offline, backup, cluster: &cluster, earlier, keep })?;
+    if needs_permissions {
+        require_permissions_for(plan.ops(), state, target)?;
+    }
+    Ok(Plan { next_steps, timeout: context.timeout_or(profile.timeouts.boot), ..plan })
+}
+
+/// Asks each broker for its data.
+///
+/// # Errors
+/// A broker is missing, the brokers differ in their version, or one has data in several places.
+pub(super) fn describe_brokers(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<Vec<BrokerCopy>> {
+    let Release { profile, target, names } = release;
+    let not_whole = |problem: String| {
+        refusal(
+            ErrorCode::NotWhole,
+            &format!("copying the volumes needs all brokers, but {problem}"),
+        )
+        .hint(mqctl!["doctor", profile.name])
+    };
+    if !state.stateful_set.as_ref().is_some_and(|set| set.settled) {
+        return Err(not_whole("the StatefulSet is still replacing pods".to_owned()).into());
+    }
+
+    let describe = Function::DescribeData.without_input();
+    let calls: Vec<_> = names.pods.iter().map(|pod| describe.on(target, pod)).collect();
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    context.stop_if_interrupted()?;
+
+    let mut copies: Vec<BrokerCopy> = Vec::new();
+    for (pod, reply) in names.pods.iter().zip(replies) {
+        let copy: BrokerCopy = broker::read(&reply?)
+            .map_err(|reason| not_whole(format!("`{pod}` does not answer: {reason}")))?;
+        if !state.ready().any(|ready| ready == pod) {
+            return Err(not_whole(format!("`{pod}` is not ready")).into());
+        }
+        if copies.first().is_some_and(|first| first.version != copy.version) {
+            return Err(not_whole("they run different versions".to_owned()).into());
+        }
+        if let Some(folder) = copy.other_folders.first() {
+            let message = format!(
+                "`{pod}` also keeps data in `{}`, and mqctl copies only one folder",
+                one_line(folder)
+            );
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message).into());
+        }
+        copies.push(BrokerCopy { pod: pod.clone(), ..copy });
+    }
+    Ok(copies)
+}
+
+/// The part of the manifest that comes from Kubernetes.
+fn describe_release(offline: &Offline<'_>) -> Manifest {
+    let Offline { release: Release { profile, names, .. }, state, set } = offline;
+    let broker = offline::container(set, &names.container);
+    let pull_secrets = set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
+    let pull_secrets =
+        pull_secrets.into_iter().flatten().filter_map(|secret| secret["name"].as_str());
+
+    // The profile that was applied describes the volumes. Its file may have changed since.
+    let recorded =
+        state.secret_annotations.profile.clone().unwrap_or_else(|| record::encode(profile));
+    let username = state.secret_annotations.username.as_ref();
+
+    Manifest {
+        format: FORMAT,
+        image: broker["image"].as_str().unwrap_or_default().to_owned(),
+        pull_secrets: pull_secrets.map(str::to_owned).collect(),
+        user: (!state.assigns_users).then_some(names.user),
+        resources: broker["resources"].clone(),
+        mount: names.volume.clone(),
+        claim_annotations: state.volume_annotations().unwrap_or_default(),
+        profile: record::decode(&recorded).unwrap_or_default(),
+        username: username.unwrap_or(&profile.credentials.username).clone(),
+        ..Manifest::default()
+    }
+}

@@ -1,0 +1,287 @@
+//! Plans a backup, and the start of the brokers after one that has failed.
+
+use std::slice;
+use std::sync::Arc;
+
+use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
+use crate::commands::backup::archive::{ASSUMED_RATE, Mount};
+use crate::commands::backup::manifest::{BrokerCopy, Manifest};
+use crate::commands::backup::offline::{self, Offline};
+use crate::commands::backup::repository::{Backup, Entry};
+use crate::commands::deploy::planner::{log_in, ready_line};
+use crate::commands::deploy::preconditions::refusal;
+use crate::engine::{Condition, Plan, Step};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::kubectl;
+use crate::kube::operation_record::OperationKind;
+use crate::profile::Release;
+use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::queues::{ClusterQueues, QueueType};
+use crate::release::state::ClusterState;
+use crate::release::state::backup::FAILED_BACKUP;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::{count, named};
+use crate::text::{Text, mqctl};
+use crate::ui::output::{format_age, format_bytes};
+
+/// Seconds for the stop and the start of a broker, for estimates.
+const RESTART: u64 = 15;
+/// The same, if its pod is replaced.
+const RESTART_OF_POD: u64 = 60;
+
+pub(super) struct CreateInput<'a> {
+    pub(super) offline: Offline<'a>,
+    /// The backup as it is expected to be.
+    pub(super) backup: Backup,
+    pub(super) cluster: &'a ClusterQueues,
+    /// The backups of this release, the newest first.
+    pub(super) earlier: Vec<Entry>,
+    pub(super) keep: Option<u32>,
+}
+
+/// Why these brokers cannot be copied one at a time.
+///
+/// With more than three brokers on Khepri, three copies must start together. A quorum queue that
+/// has its members there could elect one of the two older ones, against what the newest has applied.
+pub(super) fn reason_for_cold(copies: &[BrokerCopy]) -> Option<&'static str> {
+    match copies {
+        [_] => Some("the release has one broker"),
+        [_, _] => Some("one of two brokers is no majority"),
+        [first, _, _, _, ..] if first.khepri => {
+            Some("with Khepri, more than three copies from different moments cannot start safely")
+        }
+        _ => None,
+    }
+}
+
+/// # Errors
+/// The brokers are not one cluster, or could not start again after a full shutdown.
+pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
+    let CreateInput { offline, backup, cluster, earlier, keep } = input;
+    let Offline { release, state, .. } = offline;
+    let backup = Arc::new(backup);
+    let manifest = &backup.manifest;
+    require_restartable(&offline, manifest, cluster)?;
+
+    let prepare = Step::changes("open the repository", backup.repository.to_string())
+        .action(PrepareRepository(Arc::clone(&backup)))
+        .done("repository opened");
+    let mut steps = vec![prepare];
+
+    let copier = Copier { offline: &offline, backup: &backup };
+    steps.extend(if manifest.is_cold { copier.all_together() } else { copier.in_turn() });
+    steps[1].effects = effects(&offline, manifest, cluster);
+
+    steps.push(
+        Step::changes("write the manifest", "with the checksums; only then the backup exists")
+            .action(WriteManifest(Arc::clone(&backup)))
+            .done("manifest written"),
+    );
+    steps.push(log_in(release));
+    steps.extend(delete_earlier(&backup, earlier, keep));
+
+    let order = if manifest.is_cold { "all stop together" } else { "one stops at a time" };
+    Ok(Plan {
+        summary: format!("backup: {} · {order}", manifest.summary()),
+        warnings: Vec::from_iter(cluster.stream_warning().filter(|_| !manifest.is_cold)),
+        ..Plan::new("backup create", release, state, steps)
+    })
+}
+
+fn require_restartable(
+    offline: &Offline<'_>,
+    manifest: &Manifest,
+    cluster: &ClusterQueues,
+) -> Result<(), Failure> {
+    let profile = &offline.release.profile;
+    if cluster.running != cluster.brokers || cluster.brokers.len() != manifest.copies.len() {
+        let failure = refusal(ErrorCode::NotWhole, "the brokers do not all run in one cluster");
+        return Err(failure.hint(mqctl!["doctor", profile.name]));
+    }
+
+    let start_together = manifest.is_cold && manifest.newest().khepri && manifest.copies.len() > 1;
+    let is_parallel = offline.set["spec"]["podManagementPolicy"] == "Parallel";
+    if start_together && offline.needs_helper_pods() && !is_parallel {
+        let message = "the pods start in order, so Khepri would find no majority after the stop";
+        let upgrade = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
+        return Err(refusal(ErrorCode::KhepriLeader, message)
+            .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
+            .hint(upgrade.comment("applies it")));
+    }
+    Ok(())
+}
+
+struct Copier<'a> {
+    offline: &'a Offline<'a>,
+    backup: &'a Arc<Backup>,
+}
+
+impl Copier<'_> {
+    fn in_turn(&self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for (ordinal, pod) in self.backup.manifest.pods().iter().enumerate().rev() {
+            let stop = Step::changes(format!("stop {pod}"), "once the queues can do without it");
+            let stop = self.offline.await_dispensable(stop, pod).action(CountMessages(pod.clone()));
+
+            steps.push(self.stop(stop, slice::from_ref(pod)).done(format!("{pod} stopped")));
+            steps.push(self.copy(ordinal));
+            steps.push(self.start(pod, slice::from_ref(pod)));
+        }
+        steps
+    }
+
+    fn all_together(&self) -> Vec<Step> {
+        let pods = self.backup.manifest.pods();
+        let brokers = count(pods.len(), "broker");
+
+        let mut stop = Step::changes(format!("stop {brokers}"), "disconnects all clients first");
+        for pod in &pods {
+            let disconnect = Function::DisconnectClients.without_input();
+            stop = stop.run(disconnect.op(&self.offline.release.target, pod));
+        }
+        stop = self.stop(stop.action(CountMessages(pods[0].clone())), &pods);
+
+        let mut steps = vec![stop.done(format!("{brokers} stopped"))];
+        steps.extend((0..pods.len()).rev().map(|ordinal| self.copy(ordinal)));
+        steps.push(self.start(&brokers, &pods));
+        steps
+    }
+
+    /// The first pod stops last, so that it has the newest metadata.
+    fn stop(&self, mut step: Step, pods: &[String]) -> Step {
+        if self.offline.needs_helper_pods() {
+            step = self.offline.remove_set(step);
+        }
+        for pod in pods.iter().rev() {
+            step = step.run(self.offline.stop(pod));
+            if self.offline.needs_helper_pods() {
+                step = step.run(self.offline.delete_pod(pod));
+            }
+        }
+        step
+    }
+
+    fn copy(&self, ordinal: usize) -> Step {
+        let BrokerCopy { pod, bytes, .. } = &self.backup.manifest.copies[ordinal];
+        let mut step = Step::reads(format!("copy {pod}"), format_bytes(*bytes));
+
+        let mount = if self.offline.needs_helper_pods() {
+            let helper = self.offline.helper_pod(ordinal, false);
+            step = self.offline.start_helper_pod(
+                Step::changes(step.title, step.detail),
+                ordinal,
+                &helper,
+            );
+            offline::helper_mount(self.offline.release, ordinal)
+        } else {
+            Mount { pod: pod.clone(), container: self.offline.release.names.container.clone() }
+        };
+        step.action(CopyVolume { backup: Arc::clone(self.backup), ordinal, mount })
+    }
+
+    fn start(&self, subject: &str, pods: &[String]) -> Step {
+        let step = Step::changes(format!("start {subject}"), "").done(format!("{subject} started"));
+        if self.offline.needs_helper_pods() {
+            self.offline.recreate_set(step).wait(Condition::Ready(pods.to_vec()))
+        } else {
+            self.offline.start(step, pods)
+        }
+    }
+}
+
+/// What is away, for how long, and what the copy cannot contain.
+fn effects(offline: &Offline<'_>, manifest: &Manifest, cluster: &ClusterQueues) -> Vec<String> {
+    let restart = if offline.needs_helper_pods() { RESTART_OF_POD } else { RESTART };
+    let mut effects = Vec::new();
+
+    if manifest.is_cold {
+        let seconds = restart * manifest.copies.len() as u64 + manifest.bytes() / ASSUMED_RATE;
+        let reason = reason_for_cold(&manifest.copies).map(|reason| format!(": {reason}"));
+        effects.push(format!(
+            "all queues are away for about {}{}",
+            format_age(seconds),
+            reason.unwrap_or_default()
+        ));
+    } else {
+        let largest = manifest.copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
+        let time = format_age(restart + largest / ASSUMED_RATE);
+        effects
+            .push(format!("each broker is away for about {time}, and its clients must reconnect"));
+
+        let away =
+            cluster.queues.iter().filter(|it| it.kind == QueueType::Classic || it.voters() < 3);
+        let away: Vec<String> = away.map(|queue| format!("`{queue}`")).collect();
+        if !away.is_empty() {
+            effects.push(format!(
+                "away with their broker ({}): {}",
+                count(away.len(), "queue"),
+                named(&away)
+            ));
+        }
+        effects.push("messages that arrive during the backup may be missing in it".to_owned());
+    }
+
+    let fleeting: Vec<_> = manifest.queues.iter().filter(|it| it.lasting() < it.messages).collect();
+    let mut loss =
+        "transient messages and temporary queues are not copied, and end with the stop".to_owned();
+    if !fleeting.is_empty() {
+        let messages: u64 = fleeting.iter().map(|queue| queue.messages - queue.lasting()).sum();
+        let names: Vec<String> = fleeting.iter().map(|queue| queue.id.to_string()).collect();
+        loss += &format!(": now {} in {}", count(messages, "message"), named(&names));
+    }
+    effects.push(loss);
+
+    if offline.needs_helper_pods() {
+        let why = "the liveness probe would restart a stopped broker";
+        effects.push(format!("the pods and the StatefulSet are recreated, because {why}"));
+    }
+    effects
+}
+
+fn delete_earlier(backup: &Arc<Backup>, earlier: Vec<Entry>, keep: Option<u32>) -> Option<Step> {
+    let (complete, mut entries): (Vec<_>, Vec<_>) =
+        earlier.into_iter().partition(Entry::is_complete);
+    // The new backup is one of those that are kept.
+    entries.extend(complete.into_iter().skip(keep.map_or(usize::MAX, |keep| keep as usize - 1)));
+    entries.retain(|entry| entry.id < backup.entry.id);
+    if entries.is_empty() {
+        return None;
+    }
+
+    let ids: Vec<String> = entries.iter().map(|entry| entry.id.clone()).collect();
+    let backups = count(ids.len(), "old or incomplete backup");
+    let step = Step::changes("delete earlier backups", "")
+        .effects(vec![format!("deletes {backups}: {}", named(&ids))])
+        .action(DeleteBackups { repository: backup.repository.clone(), entries })
+        .done(format!("{backups} deleted"));
+    Some(step)
+}
+
+/// Has no steps unless a backup was interrupted or has failed.
+pub(super) fn start_again(release: &Release, state: &ClusterState, now: Timestamp) -> Plan {
+    let Release { target, names, .. } = release;
+
+    let mut steps = Vec::new();
+    if state.recorded_operation() == Some(OperationKind::Backup)
+        && let Some(set) = &offline::stateful_set(state)
+    {
+        let offline = Offline { release, state, set };
+        let mut step =
+            Step::changes("start the brokers", "that the backup has left stopped").try_run(
+                kubectl::annotate_secret(target, &names.secret, FAILED_BACKUP, &now.to_string()),
+            );
+        if offline.needs_helper_pods() {
+            step = offline.recreate_set(step);
+        }
+        steps.push(offline.start(step, &names.pods).done("all brokers run"));
+    }
+
+    Plan {
+        summary: "end the interrupted backup".to_owned(),
+        no_change_message: "nothing to abandon: no backup was interrupted".into(),
+        next_steps: vec![ready_line(release)],
+        operation: Some(OperationKind::Backup),
+        ..Plan::new("backup create", release, state, steps).abandoning()
+    }
+}

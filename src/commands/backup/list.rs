@@ -1,0 +1,120 @@
+//! `mqctl backup list NAME`
+
+use anyhow::Result;
+use clap::Args;
+use serde::Serialize;
+use serde_json::json;
+
+use super::RepositoryArgs;
+use super::repository::Backup;
+use crate::commands::doctor::snapshot::duration;
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::{count, format_number};
+use crate::text::mqctl;
+use crate::ui::output::{self, format_bytes};
+use crate::ui::page::{Page, Table};
+
+/// List the backups of a release
+///
+/// Reads only the repository, so the release need not exist. Exit code 1 means that a backup cannot
+/// be read.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  mqctl backup list prodmq --repository backups     show those in a folder")]
+pub struct ListArgs {
+    #[command(flatten)]
+    pub place: RepositoryArgs,
+}
+
+#[derive(Serialize)]
+struct Summary {
+    id: String,
+    namespace: String,
+    time: Timestamp,
+    version: String,
+    brokers: usize,
+    bytes: u64,
+    messages: u64,
+    cold: bool,
+    verified: Option<Timestamp>,
+}
+
+impl From<Backup> for Summary {
+    fn from(Backup { entry, manifest, .. }: Backup) -> Self {
+        Self {
+            time: manifest.began,
+            version: manifest.newest().version.clone(),
+            brokers: manifest.copies.len(),
+            bytes: manifest.bytes(),
+            messages: manifest.messages(),
+            cold: manifest.is_cold,
+            verified: entry.verified(),
+            id: entry.id,
+            namespace: entry.namespace,
+        }
+    }
+}
+
+pub(super) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
+    let release = args.place.load(context)?;
+    let repository = args.place.open(context, &release)?;
+
+    let mut backups = Vec::new();
+    let mut exit_code = ExitCode::Success;
+    for entry in repository.entries(release.name())?.iter().filter(|entry| entry.is_complete()) {
+        context.stop_if_interrupted()?;
+        match repository.read(entry) {
+            Ok(backup) => backups.push(Summary::from(backup)),
+            Err(error) => {
+                output::print_error(&error);
+                exit_code = ExitCode::Failed;
+            }
+        }
+    }
+
+    if context.json() {
+        output::print_json(&json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "BackupList",
+            "repository": repository.to_string(),
+            "backups": backups,
+        }));
+        return Ok(exit_code);
+    }
+
+    let mut page = Page::new();
+    page.line(format!("{} of {} in {repository}", count(backups.len(), "backup"), release.name()));
+    if backups.is_empty() {
+        page.hint(mqctl!["backup", "create", release.profile.name].args(args.place.flag()));
+    } else {
+        page.blank();
+        page.table(table(&backups, &release.target.namespace, context.now().as_second()));
+    }
+    output::print_result(page);
+    Ok(exit_code)
+}
+
+fn table(backups: &[Summary], namespace: &str, now: i64) -> Table {
+    let has_others = backups.iter().any(|backup| backup.namespace != namespace);
+    let columns = if has_others { 7 } else { 6 };
+
+    let headings = ["backup", "age", "size", "messages", "stopped", "verified", "namespace"];
+    let mut rows = vec![headings.map(str::to_owned)];
+    for backup in backups {
+        rows.push([
+            backup.id.clone(),
+            duration(now - backup.time.0),
+            format_bytes(backup.bytes),
+            format_number(backup.messages),
+            if backup.cold { "all together" } else { "one at a time" }.to_owned(),
+            backup
+                .verified
+                .map_or("no".to_owned(), |time| format!("{} ago", duration(now - time.0))),
+            backup.namespace.clone(),
+        ]);
+    }
+    Table::new(rows.iter().map(|row| &row[..columns])).align_right(2..4).indent(2).gap(2)
+}

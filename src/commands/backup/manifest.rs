@@ -1,0 +1,162 @@
+//! `manifest.json`: all that a restore must know besides the archives. It contains no secret.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path};
+
+use anyhow::{Context as _, Result, ensure};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::counts::CountedQueue;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::rabbitmq::broker::Function;
+use crate::release::state::recovery_note::is_broker_name;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::{count, is_dns_name};
+use crate::ui::output::format_bytes;
+
+/// It changes only if an older mqctl would misread a backup.
+pub(super) const FORMAT: u32 = 1;
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Manifest {
+    pub(super) format: u32,
+    pub(super) began: Timestamp,
+    /// All brokers were stopped together.
+    pub(super) is_cold: bool,
+    pub(super) image: String,
+    pub(super) pull_secrets: Vec<String>,
+    /// The id of the user that the brokers run as; `None` if the platform assigns it.
+    pub(super) user: Option<u32>,
+    /// CPU and memory of a broker, as in its container.
+    pub(super) resources: Value,
+    /// Where the brokers mount their volumes.
+    pub(super) mount: String,
+    /// Those of mqctl, which decide node names and the default queue type.
+    pub(super) claim_annotations: BTreeMap<String, String>,
+    /// Empty for a release that mqctl has not installed.
+    pub(super) profile: String,
+    pub(super) username: String,
+    pub(super) password_fingerprint: Option<String>,
+    /// By ordinal, which is from the newest copy to the oldest. It is never empty.
+    pub(super) copies: Vec<BrokerCopy>,
+    pub(super) queues: Vec<CountedQueue>,
+}
+
+/// The answer of `mqctl_backup:describe`, and what the copy adds to it.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct BrokerCopy {
+    pub(super) pod: String,
+    pub(super) node: String,
+    pub(super) version: String,
+    pub(super) khepri: bool,
+    pub(super) folder: String,
+    pub(super) flags_file: String,
+    /// Data outside `folder`, which mqctl cannot copy.
+    #[serde(skip_serializing)]
+    pub(super) other_folders: Vec<String>,
+    pub(super) links: Vec<Link>,
+    /// Of the files, and after the copy of the archive.
+    pub(super) bytes: u64,
+    pub(super) sha256: String,
+    /// The members of quorum queues that were deleted before the last copy. If such a queue was
+    /// declared again, its old members would outvote the new ones.
+    pub(super) stale_folders: Vec<String>,
+}
+
+/// A shovel or a federation upstream.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(super) struct Link {
+    /// `shovel` or `federation`.
+    pub(super) plugin: String,
+    pub(super) name: String,
+}
+
+impl BrokerCopy {
+    pub(super) fn archive(&self) -> String {
+        format!("{}.tar", self.pod)
+    }
+
+    /// Whether the absolute path belongs to the data of this broker.
+    pub(super) fn contains(&self, path: &Path) -> bool {
+        let is_inside = path.starts_with(&self.folder) || path == Path::new(&self.flags_file);
+        is_inside && path.components().all(|part| part != Component::ParentDir)
+    }
+
+    /// The least size of a volume. A broker needs room to work, and raises an alarm near the end.
+    pub(super) fn needed_bytes(&self) -> u64 {
+        self.bytes.saturating_add(self.bytes / 4)
+    }
+
+    fn is_valid(&self) -> bool {
+        let mut paths = [&self.folder, &self.flags_file].into_iter().chain(&self.stale_folders);
+        paths.all(|path| path.starts_with('/') && path.len() > 1 && self.contains(Path::new(path)))
+            && is_dns_name(&self.pod)
+            && is_broker_name(&self.node)
+    }
+}
+
+impl Manifest {
+    /// # Errors
+    /// The text is damaged, or comes from a newer mqctl.
+    pub(super) fn parse(text: &str) -> Result<Self> {
+        let manifest: Self = serde_json::from_str(text).context("the file is damaged")?;
+        ensure!(manifest.format == FORMAT, "format {} needs a newer mqctl", manifest.format);
+
+        let is_valid = !manifest.copies.is_empty()
+            && manifest.copies.iter().all(BrokerCopy::is_valid)
+            && manifest.pull_secrets.iter().all(|name| is_dns_name(name));
+        ensure!(is_valid, "the file is damaged: a name or a path is invalid");
+        Ok(manifest)
+    }
+
+    pub(super) fn newest(&self) -> &BrokerCopy {
+        &self.copies[0]
+    }
+
+    pub(super) fn pods(&self) -> Vec<String> {
+        self.copies.iter().map(|copy| copy.pod.clone()).collect()
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.copies.iter().map(|copy| copy.bytes).sum()
+    }
+
+    /// Without the transient ones.
+    pub(super) fn messages(&self) -> u64 {
+        self.queues.iter().map(CountedQueue::lasting).sum()
+    }
+
+    /// `3 brokers · 1.2Gi · 208,557 messages`
+    pub(super) fn summary(&self) -> String {
+        let brokers = count(self.copies.len(), "broker");
+        format!(
+            "{brokers} · {} · {}",
+            format_bytes(self.bytes()),
+            count(self.messages(), "message")
+        )
+    }
+
+    /// The numbers of running brokers through which a restore goes.
+    ///
+    /// Started together, the older copies would be a majority, and each Raft cluster would elect its
+    /// own moment. So one broker joins at a time, and each first majority contains the newest
+    /// member. Khepri boots only with a majority, so these brokers start together.
+    pub(super) fn start_sequence(&self) -> impl Iterator<Item = usize> + use<> {
+        let all = self.copies.len();
+        let first = match (self.is_cold, self.newest().khepri) {
+            (true, _) => all,
+            (false, true) => all / 2 + 1,
+            (false, false) => 1,
+        };
+        first..=all
+    }
+
+    /// Succeeds when the first `size` brokers have elected all that they can.
+    pub(super) fn await_leaders(&self, target: &Target, size: usize) -> Op {
+        Function::AwaitLeaders.with(json!({"size": size})).op(target, &self.newest().pod)
+    }
+}

@@ -1,0 +1,199 @@
+//! Moves the brokers to volumes of another StorageClass or a smaller size, one at a time. `upgrade`
+//! runs this plan before its own, which then changes the StatefulSet's template.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::create;
+use super::manifest::BrokerCopy;
+use super::offline::{self, LONGEST_COPY, Offline};
+use crate::commands::deploy::planner::log_in;
+use crate::commands::deploy::preconditions::{refusal, require_running_set};
+use crate::context::Context;
+use crate::engine::{Condition, Plan, Step};
+use crate::error::code::ErrorCode;
+use crate::kube::objects::Kind;
+use crate::kube::op::Op;
+use crate::kube::operation_record::OperationKind;
+use crate::kube::{helper_pod, kubectl};
+use crate::profile::Release;
+use crate::release::drift;
+use crate::release::observe::require_permissions_for;
+use crate::release::state::{ClusterState, Existence, VolumeClaim};
+use crate::system::process::StdinPart;
+use crate::system::units::count;
+use crate::text::{Text, mqctl, text};
+use crate::ui::output::{self, format_bytes};
+use swap::{OLD_VOLUME_OF, SwapVolumes};
+
+mod swap;
+
+/// Where the helper pod mounts the new volume.
+const NEW_VOLUME: &str = "/mnt/new";
+
+/// Returns the plan if the profile wants other volumes.
+///
+/// # Errors
+/// The StorageClass does not exist, the data would not fit, or a broker does not run.
+pub(crate) fn plan(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<Option<Plan>> {
+    let storage = &release.profile.storage;
+    if drift::claims_to_move(&release.profile, state).is_empty() {
+        return Ok(None);
+    }
+    if state.storage_class == Existence::Missing {
+        let class = storage.class.as_deref().unwrap_or_default();
+        let message = format!("`storage.class`: the cluster has no StorageClass `{class}`");
+        let list = release.target.kubectl(&["get", "storageclasses"]);
+        return Err(refusal(ErrorCode::StorageClass, &message).hint(list).into());
+    }
+
+    let (release, state) = &create::fetch(context, release.clone())?;
+    let Release { profile, target, names } = release;
+    let offline = Offline { release, state, set: &require_running_set(release, state)?.manifest };
+    let copies = create::describe_brokers(context, release, state)?;
+    let claims = drift::claims_to_move(profile, state);
+
+    let mut steps = vec![require_permission(release, &claims)];
+    for (ordinal, name) in names.claims.iter().enumerate().rev() {
+        if let Some(claim) = claims.iter().find(|claim| claim.metadata.name == *name) {
+            require_room(release, &copies[ordinal], claim)?;
+            steps.extend(move_one(&offline, ordinal, claim, copies[ordinal].bytes));
+        }
+    }
+    steps.push(log_in(release));
+
+    let selector = format!("--selector={OLD_VOLUME_OF}={}", target.release);
+    let delete_old = target.kubectl(&["delete", "persistentvolumeclaims", &selector]);
+    let away = if names.pods.len() < 3 { "all queues are" } else { "its classic queues are" };
+    let warnings = vec![
+        format!("while a broker is copied, {away} away; transient messages are lost").into(),
+        text!["the old volumes stay until you delete them: ", delete_old],
+    ];
+
+    let class = storage.class.as_deref().unwrap_or("the same class");
+    let volumes = count(claims.len(), "volume");
+    let plan = Plan {
+        summary: format!("move {volumes} to {} of {class}; the upgrade follows", storage.size),
+        warnings,
+        ..new_plan(context, release, state, steps)
+    };
+    require_permissions_for(plan.ops(), state, target)?;
+    Ok(Some(plan))
+}
+
+/// Plans the end of a move that has failed or was interrupted: each broker runs again, on its old
+/// volume or on its new one. The plan has no steps if no move is recorded.
+pub(crate) fn settle(context: &Context, release: &Release) -> Result<Plan> {
+    let (release, state) = &create::fetch(context, release.clone())?;
+
+    let mut steps = Vec::new();
+    if state.recorded_operation() == Some(OperationKind::MoveVolumes)
+        && let Some(set) = &offline::stateful_set(state)
+    {
+        let offline = Offline { release, state, set };
+        let mut step = Step::changes("start the brokers", "each on the volume that has its data")
+            .run(offline::delete_helper_pods(release));
+        for claim in &release.names.claims {
+            step = step.action(SwapVolumes { claim: claim.clone(), is_copied: false });
+        }
+        steps.push(
+            offline.start(offline.recreate_set(step), &release.names.pods).done("all brokers run"),
+        );
+    }
+
+    let summary = "end the interrupted move of the volumes".to_owned();
+    Ok(Plan { summary, ..new_plan(context, release, state, steps).abandoning() })
+}
+
+pub(crate) fn clean_up(context: &Context, release: &Release) {
+    if !context.clean_up(|| settle(context, release)) {
+        let upgrade = mqctl!["upgrade", release.profile.name];
+        output::print_warning(text!["a broker may still be stopped; start it: ", upgrade]);
+    }
+}
+
+fn new_plan(context: &Context, release: &Release, state: &ClusterState, steps: Vec<Step>) -> Plan {
+    Plan {
+        operation: Some(OperationKind::MoveVolumes),
+        timeout: context.timeout_or(release.profile.timeouts.boot),
+        ..Plan::new("upgrade", release, state, steps)
+    }
+}
+
+fn require_room(release: &Release, copy: &BrokerCopy, claim: &VolumeClaim) -> Result<()> {
+    let size = &release.profile.storage.size;
+    if size.bytes() >= copy.needed_bytes() {
+        return Ok(());
+    }
+
+    let needed = format_bytes(copy.needed_bytes());
+    let message = format!("`storage.size`: {size} is too small, `{}` needs {needed}", copy.pod);
+    let setting = Text::setting(format!("storage: {{size: {}}}", claim.size()));
+    Err(refusal(ErrorCode::Volumes, &message).hint(setting.comment("in the profile")).into())
+}
+
+/// This permission is for the whole cluster, so the check of the others does not cover it.
+fn require_permission(release: &Release, claims: &[&VolumeClaim]) -> Step {
+    let mut args = vec!["patch", "persistentvolume", "--dry-run=server", "--patch={}"];
+    args.extend(claims.iter().map(|claim| claim.spec.volume_name.as_str()));
+    Step::reads("check the permission", "to patch PersistentVolumes")
+        .run(Op::unchecked(kubectl::call(&release.target, &args)))
+        .done("permission checked")
+}
+
+fn move_one(offline: &Offline<'_>, ordinal: usize, claim: &VolumeClaim, bytes: u64) -> [Step; 3] {
+    let release = offline.release;
+    let Release { target, names, .. } = release;
+    let pod = &names.pods[ordinal];
+    let name = &claim.metadata.name;
+
+    let stop = Step::changes(format!("stop {pod}"), "the StatefulSet is absent meanwhile")
+        .action(SwapVolumes { claim: name.clone(), is_copied: false });
+    let new_claim = vec![StdinPart::Text(swap::new_claim(release, claim).to_string())];
+    let stop = stop.run(kubectl::create(target, Kind::PersistentVolumeClaim, new_claim));
+    let stop = offline
+        .remove_set(offline.await_dispensable(stop, pod))
+        .run(offline.stop(pod))
+        .run(offline.delete_pod(pod));
+
+    let script = ["sh", "-c", include_str!("copy.sh"), "copy.sh", &names.volume, NEW_VOLUME];
+    let copy_files = offline::helper_mount(release, ordinal).exec(target, &[], &script);
+    let copy =
+        Step::changes(format!("copy {name}"), format!("{}, to a new volume", format_bytes(bytes)));
+    let copy = offline
+        .start_helper_pod(copy, ordinal, &helper_with_both(offline, ordinal))
+        .run(Op::in_pod(copy_files).with_timeout(Duration::from_secs(LONGEST_COPY.into())))
+        .run(offline::delete_helper_pods(release));
+
+    let start = Step::changes(format!("start {pod}"), "on the new volume")
+        .action(SwapVolumes { claim: name.clone(), is_copied: true });
+    let start = offline.recreate_set(start).wait(Condition::Ready(vec![pod.clone()]));
+
+    [
+        stop.done(format!("{pod} stopped")),
+        copy.done(format!("{name} copied and compared")),
+        start.done(format!("{pod} runs on the new volume")),
+    ]
+}
+
+fn helper_with_both(offline: &Offline<'_>, ordinal: usize) -> Value {
+    let claim = swap::new_name(&offline.release.names.claims[ordinal]);
+    let mut pod = offline.helper_pod(ordinal, false);
+    helper_pod::add_volume(
+        &mut pod,
+        NEW_VOLUME,
+        &json!({"name": "new", "persistentVolumeClaim": {"claimName": claim}}),
+    );
+
+    let mounts = &mut pod["spec"]["containers"][0]["volumeMounts"];
+    if let Some(sub_path) = mounts[0].get("subPath").cloned() {
+        mounts[1]["subPath"] = sub_path;
+    }
+    pod
+}

@@ -1,0 +1,88 @@
+//! Backups as plain files, which only their owner can read.
+#![expect(clippy::disallowed_methods, reason = "door: the files of backups")]
+
+use std::fs::DirBuilder;
+use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use tempfile::NamedTempFile;
+
+use crate::error::{ErrorKind, Failure};
+use crate::system::atomic_file;
+use crate::ui::output::format_bytes;
+
+/// The key and the path of each file of this release.
+pub(super) fn list(root: &Path, release: &str) -> Result<Vec<(String, String)>> {
+    let mut files = Vec::new();
+    for namespace in children(root)? {
+        for backup in children(&namespace.join(release))? {
+            for file in children(&backup)? {
+                let key = file.strip_prefix(root)?.display().to_string();
+                files.push((key, file.display().to_string()));
+            }
+        }
+    }
+    Ok(files)
+}
+
+fn children(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    if !folder.is_dir() {
+        return Ok(Vec::new());
+    }
+    fs_err::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect()
+}
+
+pub(super) fn require_room(root: &Path, bytes: u64) -> Result<()> {
+    atomic_file::require_writable(&root.join("backup"))?;
+
+    let existing = root.ancestors().find(|folder| folder.is_dir()).unwrap_or(root);
+    let disk = rustix::fs::statvfs(existing)?;
+    let free = disk.f_bavail * disk.f_frsize;
+    if free >= bytes {
+        return Ok(());
+    }
+
+    let [free, needed] = [free, bytes].map(format_bytes);
+    let message = format!("`{}` has {free} free, and the backup needs {needed}", root.display());
+    let failure = Failure::before_changes(ErrorKind::Failed, message);
+    Err(failure.hint("make room, or pass another --repository").into())
+}
+
+pub(super) fn prepare(root: &Path) -> Result<()> {
+    if !root.is_dir() {
+        create(root)?;
+        // The folder may lie in a checkout.
+        fs_err::write(root.join(".gitignore"), "*\n")?;
+    }
+    Ok(())
+}
+
+fn create(folder: &Path) -> Result<()> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+    created.with_context(|| format!("cannot create `{}`", folder.display()))
+}
+
+pub(super) fn put<T>(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<T>) -> Result<T> {
+    let folder = path.parent().unwrap_or(path);
+    create(folder)?;
+
+    let mut file = NamedTempFile::new_in(folder)?;
+    let result = write(&mut file)?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+
+    // After a power failure, a manifest must not exist without its archives.
+    fs_err::File::open(folder)?.sync_all()?;
+    Ok(result)
+}
+
+pub(super) fn delete(files: &[&str]) -> Result<()> {
+    for file in files.iter().map(Path::new) {
+        fs_err::remove_file(file)?;
+        // This succeeds after the last file of a backup.
+        fs_err::remove_dir(file.parent().unwrap_or(file)).ok();
+    }
+    Ok(())
+}

@@ -1,0 +1,238 @@
+//! The backups in a folder or a restic repository. Both hold files `NAMESPACE/RELEASE/ID/NAME`.
+//!
+//! A backup exists only if it has its manifest, which is written last and deleted first.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{Read, Write};
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result};
+
+use super::manifest::Manifest;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::profile::backup::Location;
+use crate::release::state::backup::BackupNote;
+use crate::system::process::CommandRunner;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::named;
+use crate::text::printable::one_line;
+use restic::Restic;
+
+mod folder;
+mod restic;
+
+pub(super) const MANIFEST: &str = "manifest.json";
+/// The name of this file ends with the time of a successful `verify`, in seconds since 1970.
+const VERIFIED: &str = "verified-";
+/// An id is a time in UTC, without the colons that some file systems refuse.
+const ID_FORMAT: &str = "%Y-%m-%dT%H-%M-%SZ";
+/// Bytes. A manifest has about 200 for each queue.
+const LARGEST_MANIFEST: u64 = 64 << 20;
+
+#[derive(Clone, Debug)]
+pub(super) struct Repository {
+    pub(super) location: Location,
+    tools: CommandRunner,
+}
+
+/// The files of one backup, which may be incomplete.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) id: String,
+    pub(super) namespace: String,
+    release: String,
+    /// By their names. The value is the path in a folder, or the id of restic's snapshot.
+    files: BTreeMap<String, String>,
+}
+
+/// A complete backup.
+#[derive(Clone, Debug)]
+pub(super) struct Backup {
+    pub(super) repository: Repository,
+    pub(super) entry: Entry,
+    pub(super) manifest: Manifest,
+}
+
+impl Entry {
+    pub(super) fn new(target: &Target, now: jiff::Timestamp) -> Self {
+        Self {
+            id: now.strftime(ID_FORMAT).to_string(),
+            namespace: target.namespace.clone(),
+            release: target.release.clone(),
+            files: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.files.contains_key(MANIFEST)
+    }
+
+    pub(super) fn verified(&self) -> Option<Timestamp> {
+        let times = self.files.keys().filter_map(|name| name.strip_prefix(VERIFIED)?.parse().ok());
+        times.max().map(Timestamp)
+    }
+}
+
+impl Repository {
+    pub(super) fn folder(context: &Context, path: PathBuf) -> Self {
+        Self { location: Location::Folder(path), tools: context.tools.clone() }
+    }
+
+    /// # Errors
+    /// restic or its password is missing.
+    pub(super) fn restic(context: &Context, repository: String) -> Result<Self> {
+        restic::require_usable(context)?;
+        Ok(Self { location: Location::Restic(repository), tools: context.tools.clone() })
+    }
+
+    /// The backups of the releases with this name in all namespaces, the newest first.
+    pub(super) fn entries(&self, release: &str) -> Result<Vec<Entry>> {
+        let files = match &self.location {
+            Location::Folder(root) => folder::list(root, release)?,
+            Location::Restic(place) => Restic(&self.tools, place).list()?.unwrap_or_default(),
+        };
+
+        let mut backups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        for (key, handle) in files {
+            if let [namespace, own, id, name] = key.split('/').collect::<Vec<_>>()[..]
+                && own == release
+                && jiff::civil::DateTime::strptime(ID_FORMAT, id).is_ok()
+            {
+                let backup = backups.entry((id.to_owned(), namespace.to_owned())).or_default();
+                backup.insert(name.to_owned(), handle);
+            }
+        }
+
+        let entry =
+            |((id, namespace), files)| Entry { id, namespace, release: release.to_owned(), files };
+        Ok(backups.into_iter().rev().map(entry).collect())
+    }
+
+    /// Reads the backup with this id, or else the newest one. Backups from other namespaces count
+    /// only if the target's own has none.
+    pub(super) fn select(&self, target: &Target, id: Option<&str>) -> Result<Backup> {
+        let refusal = |message| Failure::before_changes(ErrorKind::Usage, message);
+        let all = self.entries(&target.release)?;
+
+        let mut candidates: Vec<&Entry> = all
+            .iter()
+            .filter(|entry| id.map_or(entry.is_complete(), |id| id == entry.id))
+            .collect();
+        if candidates.iter().any(|entry| entry.namespace == target.namespace) {
+            candidates.retain(|entry| entry.namespace == target.namespace);
+        }
+
+        let complete = all.iter().filter(|entry| entry.is_complete());
+        let known: Vec<String> =
+            complete.map(|entry| format!("{} from `{}`", entry.id, entry.namespace)).collect();
+        let mut failure = match candidates.as_slice() {
+            [newest, ..] if candidates.iter().all(|other| other.namespace == newest.namespace) => {
+                return self.read(newest);
+            }
+            [] => {
+                let backup =
+                    id.map_or("backup".to_owned(), |id| format!("backup `{}`", one_line(id)));
+                refusal(format!("`{self}` has no {backup} of `{}`", target.release))
+            }
+            _ => refusal(format!(
+                "`{self}` has backups of `{}` from several namespaces",
+                target.release
+            )),
+        };
+        if !known.is_empty() {
+            failure = failure.hint(format!("name one of these: {}", named(&known)));
+        }
+        Err(failure.into())
+    }
+
+    pub(super) fn read(&self, entry: &Entry) -> Result<Backup> {
+        let manifest = self.get(entry, MANIFEST, &mut |file| {
+            Manifest::parse(&std::io::read_to_string(file.take(LARGEST_MANIFEST))?)
+        })?;
+        Ok(Backup { repository: self.clone(), entry: entry.clone(), manifest })
+    }
+
+    /// Checks that so many more bytes can be stored, as far as that can be known.
+    pub(super) fn require_room(&self, bytes: u64) -> Result<()> {
+        match &self.location {
+            Location::Folder(root) => folder::require_room(root, bytes),
+            Location::Restic(_) => Ok(()),
+        }
+    }
+
+    /// Creates the repository if it does not exist.
+    pub(super) fn prepare(&self) -> Result<()> {
+        match &self.location {
+            Location::Folder(root) => folder::prepare(root),
+            Location::Restic(place) => Restic(&self.tools, place).prepare(),
+        }
+    }
+
+    /// The file exists afterwards only if `write` has succeeded.
+    pub(super) fn put<T>(
+        &self,
+        entry: &Entry,
+        name: &str,
+        write: &mut dyn FnMut(&mut dyn Write) -> Result<T>,
+    ) -> Result<T> {
+        let key = format!("{}/{}/{}/{name}", entry.namespace, entry.release, entry.id);
+        match &self.location {
+            Location::Folder(root) => folder::put(&root.join(key), write),
+            Location::Restic(place) => Restic(&self.tools, place).put(&key, name, write),
+        }
+    }
+
+    pub(super) fn get<T>(
+        &self,
+        entry: &Entry,
+        name: &str,
+        read: &mut dyn FnMut(&mut dyn Read) -> Result<T>,
+    ) -> Result<T> {
+        let Some(handle) = entry.files.get(name) else {
+            anyhow::bail!("backup {} is incomplete: `{}` is missing", entry.id, one_line(name));
+        };
+
+        let result = match &self.location {
+            Location::Folder(_) => read(&mut fs_err::File::open(handle)?),
+            Location::Restic(place) => Restic(&self.tools, place).get(handle, name, read),
+        };
+        result.with_context(|| format!("`{}` of backup {}", one_line(name), entry.id))
+    }
+
+    pub(super) fn delete(&self, entries: &[Entry]) -> Result<()> {
+        let mut files: Vec<_> = entries.iter().flat_map(|entry| &entry.files).collect();
+        files.sort_by_key(|(name, _)| *name != MANIFEST);
+        let handles: Vec<&str> = files.iter().map(|(_, handle)| handle.as_str()).collect();
+
+        match &self.location {
+            _ if handles.is_empty() => Ok(()),
+            Location::Folder(_) => folder::delete(&handles),
+            Location::Restic(place) => Restic(&self.tools, place).delete(&handles),
+        }
+    }
+}
+
+impl fmt::Display for Repository {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.location.fmt(formatter)
+    }
+}
+
+impl Backup {
+    pub(super) fn note(&self) -> BackupNote {
+        BackupNote {
+            id: self.entry.id.clone(),
+            repository: self.repository.to_string(),
+            time: self.manifest.began,
+            messages: self.manifest.messages(),
+        }
+    }
+
+    pub(super) fn mark_verified(&self, now: Timestamp) -> Result<()> {
+        let name = format!("{VERIFIED}{}", now.0);
+        self.repository.put(&self.entry, &name, &mut |file| Ok(writeln!(file, "{now}")?))
+    }
+}

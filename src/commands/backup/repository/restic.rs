@@ -1,0 +1,130 @@
+//! Backups in a restic repository. Each file is one snapshot, with its key in a tag.
+
+use std::io::{Read, Write};
+use std::time::Duration;
+
+use anyhow::Result;
+use serde::Deserialize;
+
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program};
+use crate::system::secret::SecretStore;
+use crate::system::units::MAX_TIMEOUT;
+use crate::text::printable::one_line;
+
+const TAG: &str = "mqctl/";
+/// restic itself tries a server that does not answer for a quarter of an hour.
+const PATIENCE: Duration = Duration::from_secs(90);
+/// Source: restic documentation, Scripting, "Exit codes". Before 0.17 both were 1.
+const NO_REPOSITORY: i32 = 10;
+const WRONG_PASSWORD: i32 = 12;
+
+pub(super) fn require_usable(context: &Context) -> Result<()> {
+    context.tools.require_installed(&Program::Restic)?;
+
+    let sources = ["RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND"];
+    if sources.iter().any(|name| context.variable(name).is_some()) {
+        return Ok(());
+    }
+    Err(Failure::new(ErrorKind::Usage, "restic has no password for the repository")
+        .hint(
+            "set RESTIC_PASSWORD or RESTIC_PASSWORD_FILE, and keep it: no restore works without it",
+        )
+        .into())
+}
+
+/// The second field is the repository.
+pub(super) struct Restic<'a>(pub(super) &'a CommandRunner, pub(super) &'a str);
+
+#[derive(Deserialize)]
+struct Snapshot {
+    id: String,
+    #[serde(default)]
+    tags: Vec<String>,
+}
+
+impl Restic<'_> {
+    /// The key and the snapshot of each file. `None` if the repository does not exist.
+    pub(super) fn list(&self) -> Result<Option<Vec<(String, String)>>> {
+        let reply = self.run(&self.command(&["snapshots", "--json", "--no-lock"]))?;
+        if reply.code == Some(NO_REPOSITORY) {
+            return Ok(None);
+        }
+
+        let snapshots: Vec<Snapshot> = serde_json::from_str(&self.require(reply)?.stdout)?;
+        let files = snapshots.into_iter().filter_map(|Snapshot { id, tags }| {
+            Some((tags.iter().find_map(|tag| tag.strip_prefix(TAG))?.to_owned(), id))
+        });
+        Ok(Some(files.collect()))
+    }
+
+    /// Also removes the locks of processes that have ended.
+    pub(super) fn prepare(&self) -> Result<()> {
+        let mut reply = self.run(&self.command(&["unlock"]))?;
+        if reply.code == Some(NO_REPOSITORY) {
+            reply = self.run(&self.command(&["init"]))?;
+        }
+        self.require(reply).map(drop)
+    }
+
+    pub(super) fn put<T>(
+        &self,
+        key: &str,
+        name: &str,
+        write: &mut dyn FnMut(&mut dyn Write) -> Result<T>,
+    ) -> Result<T> {
+        let tag = format!("--tag={TAG}{key}");
+        let args = ["backup", "--quiet", "--host=mqctl", &tag, "--stdin", "--stdin-filename", name];
+        self.0.write_input(&self.command(&args), write)
+    }
+
+    pub(super) fn get<T>(
+        &self,
+        snapshot: &str,
+        name: &str,
+        read: &mut dyn FnMut(&mut dyn Read) -> Result<T>,
+    ) -> Result<T> {
+        let dump = self.command(&["dump", "--quiet", "--no-lock", snapshot, &format!("/{name}")]);
+        self.0.read_output(&dump, read)
+    }
+
+    pub(super) fn delete(&self, snapshots: &[&str]) -> Result<()> {
+        let forget = self.command(&[&["forget", "--quiet", "--prune"], snapshots].concat());
+        self.require(self.run(&forget.with_timeout(MAX_TIMEOUT))?).map(drop)
+    }
+
+    fn command(&self, args: &[&str]) -> CommandSpec {
+        let command = CommandSpec::new(Program::Restic, [&["--repo", self.1], args].concat());
+        CommandSpec { subcommand: Some(args[0].to_owned()), ..command.with_timeout(PATIENCE) }
+    }
+
+    fn run(&self, command: &CommandSpec) -> Result<CommandOutput> {
+        self.0.run(command, &SecretStore::default())
+    }
+
+    fn require(&self, reply: CommandOutput) -> Result<CommandOutput> {
+        let repository = self.1;
+        let failure = match reply.code {
+            Some(0) => return Ok(reply),
+            Some(WRONG_PASSWORD) => Failure::new(
+                ErrorKind::PermissionDenied,
+                format!("wrong password for `{repository}`"),
+            )
+            .hint("set RESTIC_PASSWORD to the one with which the repository was created"),
+            None => Failure::new(ErrorKind::Unreachable, format!("`{repository}` does not answer"))
+                .hint("check its address, and the keys in restic's environment variables"),
+            Some(_) => {
+                let reason = one_line(reply.stderr.trim());
+                Failure::new(
+                    ErrorKind::Failed,
+                    format!("restic cannot use `{repository}`: {reason:.400}"),
+                )
+                .hint(
+                    "check the keys in its environment variables; mqctl needs restic 0.17 or later",
+                )
+            }
+        };
+        Err(failure.into())
+    }
+}

@@ -1,0 +1,272 @@
+//! Plans a restore: an installation that fills its volumes before the brokers boot.
+//!
+//! The StatefulSet creates the claims, so that Kubernetes places the volumes as it places the pods.
+
+use std::mem;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result};
+use serde_json::json;
+
+use crate::chart::{ChartRef, ResourceNames};
+use crate::commands::backup::archive::Unpack;
+use crate::commands::backup::counts;
+use crate::commands::backup::offline::{self, Offline};
+use crate::commands::backup::repository::Backup;
+use crate::commands::deploy::planner::log_in;
+use crate::commands::deploy::steps::read_back;
+use crate::commands::rebuild::planner::{delete_cluster, identities};
+use crate::engine::execution::Execution;
+use crate::engine::{Condition, Plan, Step, Task, operator};
+use crate::kube::objects::Kind;
+use crate::kube::op::Op;
+use crate::kube::rebuild_note::REBUILD;
+use crate::kube::target::Target;
+use crate::kube::{kubectl, recovery};
+use crate::profile::Release;
+use crate::rabbitmq::broker::Function;
+use crate::release::observe::{StateQuery, fetch_for_recovery};
+use crate::release::state::ClusterState;
+use crate::release::state::backup::{LAST_BACKUP, RESTORE, RestoreNote};
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretKind;
+use crate::text::{Text, mqctl, text};
+
+pub(super) struct Restore<'a> {
+    pub(super) release: &'a Release,
+    pub(super) backup: &'a Arc<Backup>,
+    /// The first user had another password than the profile has now.
+    pub(super) sets_password: bool,
+}
+
+impl Restore<'_> {
+    /// `install` is the installation on the cluster without the objects in `old`.
+    pub(super) fn plan(
+        &self,
+        mut install: Plan,
+        old: &ClusterState,
+        note: &RestoreNote,
+    ) -> Result<Plan> {
+        let Self { release, backup, .. } = *self;
+        let mut steps = mem::take(&mut install.steps);
+        let comparison = steps.pop_if(|step| step.is(read_back::STEP));
+        let helm = steps
+            .iter()
+            .position(operator::deploys)
+            .context("the installation has no Helm step")?;
+        let after_helm = steps.split_off(helm + 1);
+        let helm = steps.pop();
+
+        // The steps so far have written the Secret that takes the note.
+        steps.push(
+            Step::changes("note the restore", "so that the same command can finish it")
+                .run(self.annotate(note))
+                .done("restore noted"),
+        );
+        if old.release.is_some() || old.has_existing_data() {
+            steps.extend(delete_cluster(release, old));
+        }
+        steps.extend(self.hold_back());
+        steps.extend(helm);
+
+        steps.push(self.create_volumes());
+        steps.extend(self.fill_volumes(note));
+        steps.extend(self.start(0));
+        steps.push(counts::compare(backup));
+        steps.push(self.finish());
+
+        steps.extend(after_helm);
+        let mut steps = operator::add_steps(release, old, steps);
+        steps.extend(comparison);
+
+        install.warnings.extend(self.warnings());
+        install.next_steps.insert(0, self.result().into());
+        Ok(Plan { command: "backup restore", summary: self.summary(), steps, ..install })
+    }
+
+    /// Plans what is left when all volumes are filled.
+    pub(super) fn resume(&self, state: &ClusterState) -> Plan {
+        let running = state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
+        let mut steps = self.start(running);
+        steps.push(counts::compare(self.backup));
+        steps.push(self.finish());
+        steps.push(Step::reads("all brokers ready", "").wait(Condition::AllReady));
+        steps.push(log_in(self.release));
+
+        let install = mqctl!["install", self.release.profile.name];
+        Plan {
+            summary: self.summary(),
+            next_steps: vec![
+                self.result().into(),
+                text!["apply the rest of the profile: ", install],
+            ],
+            ..Plan::new("backup restore", self.release, state, steps)
+        }
+    }
+
+    fn summary(&self) -> String {
+        format!("restore {}: {}", self.backup.entry.id, self.backup.manifest.summary())
+    }
+
+    fn result(&self) -> String {
+        format!("{} has the data of backup {}.", self.release.name(), self.backup.entry.id)
+    }
+
+    fn warnings(&self) -> Vec<Text> {
+        let mut warnings =
+            vec!["messages that were consumed since the backup are delivered again".into()];
+        if self.sets_password {
+            let user = &self.backup.manifest.username;
+            warnings.push(text![
+                format!("`{user}` gets the password of this profile, which is not the backup's; "),
+                "to keep that one, put the old secrets file beside the profile"
+            ]);
+        }
+        if !self.has_start_gate() {
+            let why = "this chart starts empty brokers for a moment, whose messages are deleted";
+            warnings.push(format!("keep publishers stopped until the end: {why}").into());
+        }
+        warnings
+    }
+
+    fn annotate(&self, note: &RestoreNote) -> Op {
+        let Release { target, names, .. } = self.release;
+        kubectl::annotate_secret(target, &names.secret, RESTORE, &json!(note).to_string())
+    }
+
+    fn has_start_gate(&self) -> bool {
+        self.release.profile.chart == ChartRef::Builtin
+    }
+
+    fn hold_back(&self) -> Option<Step> {
+        let Release { target, names, .. } = self.release;
+        let gate = recovery::start_gate_config_map(&names.start_gate, target, &names.pods);
+        let step = Step::changes("close the start gate", "so that no empty broker accepts clients")
+            .run(kubectl::apply(target, Kind::ConfigMap, vec![StdinPart::Text(gate.to_string())]))
+            .done("start gate closed");
+        self.has_start_gate().then_some(step)
+    }
+
+    fn create_volumes(&self) -> Step {
+        let Release { target, names, .. } = self.release;
+        Step::changes("create the volumes", "and remove the empty pods")
+            .wait(Condition::Started(names.pods.clone()))
+            .run(kubectl::scale(target, 0))
+            .run(recovery::delete_pods_and_wait(target, &names.pods))
+            .run(kubectl::delete(target, &[Kind::ConfigMap.named(&names.start_gate)]))
+            .done("volumes created")
+    }
+
+    fn fill_volumes(&self, note: &RestoreNote) -> Vec<Step> {
+        let Self { release, backup, .. } = *self;
+
+        let mut steps = vec![
+            Step::changes("start helper pods", "one for each volume")
+                .action(CreateHelperPods(release.clone()))
+                .done("helper pods created"),
+        ];
+        for ordinal in 0..release.names.pods.len() {
+            let mount = offline::helper_mount(release, ordinal);
+            let is_running = Condition::Running(mount.pod.clone());
+            let unpack = Unpack { backup: Arc::clone(backup), ordinal, mount };
+            steps.push(unpack.step().wait(is_running).action(unpack));
+        }
+
+        steps.push(
+            Step::changes("delete the helper pods", "")
+                .run(offline::delete_helper_pods(release))
+                .run(self.annotate(&RestoreNote { is_filled: true, ..note.clone() }))
+                .done("helper pods deleted"),
+        );
+        steps
+    }
+
+    /// `running` is the number of replicas that an interrupted restore has reached.
+    fn start(&self, running: usize) -> Vec<Step> {
+        let Release { target, names, .. } = self.release;
+        let manifest = &self.backup.manifest;
+
+        let mut steps = Vec::new();
+        let mut started = 0;
+        for size in manifest.start_sequence().filter(|size| *size >= running) {
+            let pods = names.pods[started..size].to_vec();
+            let list = pods.join(", ");
+            let detail =
+                if started == 0 { "with the newest data" } else { "once each queue has a leader" };
+            let mut step = Step::changes(format!("start {list}"), detail)
+                .run(kubectl::scale(target, u32::try_from(size).unwrap_or(u32::MAX)));
+
+            // The probes of some charts log in, and the next pod may wait for that.
+            if self.sets_password && started == 0 {
+                let change = Function::ChangePassword.with(json!({"username": manifest.username}));
+                let change = change.hiding("password", StdinPart::JsonSecret(SecretKind::Password));
+                step = step
+                    .wait(Condition::Booted(pods[..1].to_vec()))
+                    .repeat(change.op(target, &pods[0]));
+            }
+
+            step = step.wait(Condition::Booted(pods)).repeat(manifest.await_leaders(target, size));
+            steps.push(step.done(format!("{list} started")));
+            started = size;
+        }
+        steps
+    }
+
+    /// What remains afterwards is an ordinary installation.
+    fn finish(&self) -> Step {
+        let Release { target, names, .. } = self.release;
+        let backup = json!(self.backup.note()).to_string();
+        Step::changes("finish the restore", "")
+            .run(kubectl::annotate_secret(target, &names.secret, LAST_BACKUP, &backup))
+            .run(kubectl::remove_annotation(target, &names.secret, REBUILD))
+            .run(kubectl::remove_annotation(target, &names.secret, RESTORE))
+            .done("restore finished")
+    }
+}
+
+/// Helper pods copy fields of the StatefulSet, which an operator creates only during the plan.
+#[derive(Debug)]
+struct CreateHelperPods(Release);
+
+impl Task for CreateHelperPods {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![kubectl::apply(target, Kind::Pod, Vec::new())]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let Self(release) = self;
+        let state = &fetch_for_recovery(&run.context.tools, &StateQuery::new(release, &[]))?;
+        let set = &offline::stateful_set(state).context("the StatefulSet is gone")?;
+
+        let offline = Offline { release, state, set };
+        let pods: Vec<_> = (0..release.names.pods.len())
+            .map(|ordinal| offline.helper_pod(ordinal, true))
+            .collect();
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": pods});
+        let apply =
+            kubectl::apply(&release.target, Kind::Pod, vec![StdinPart::Text(list.to_string())]);
+        run.require(apply.command()).map(drop)
+    }
+}
+
+/// Volumes from before the restore stay, and so do filled ones.
+pub(super) fn abandon(release: &Release, state: &ClusterState) -> Plan {
+    let Release { profile, target, names } = release;
+
+    let mut steps = Vec::new();
+    if let Some(note) = &state.secret_annotations.restore {
+        let has_old_objects = identities(state).iter().any(|id| note.old_objects.contains(id));
+        if !note.is_filled && !has_old_objects {
+            steps.extend(delete_cluster(release, state));
+        }
+        let remove = kubectl::remove_annotation(target, &names.secret, RESTORE);
+        steps.push(Step::changes("remove the note of the restore", "").run(remove));
+    }
+
+    Plan {
+        summary: "abandon the restore".to_owned(),
+        no_change_message: "nothing to abandon: no restore was interrupted".into(),
+        next_steps: vec![text!["abandoned.   ", mqctl!["status", profile.name]]],
+        ..Plan::new("backup restore", release, state, steps).abandoning()
+    }
+}

@@ -1,0 +1,181 @@
+//! The `CronJob` of `backup.schedule`. It lies outside the Helm release, so it works with any chart.
+
+use serde_json::{Value, json};
+
+use super::offline::{self, LONGEST_COPY, Offline};
+use crate::engine::Step;
+use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::profile::Release;
+use crate::release::state::ClusterState;
+use crate::release::state::backup::{BackupJob, SCHEDULE};
+use crate::system::digest;
+use crate::system::process::StdinPart;
+
+const KINDS: [Kind; 4] = [Kind::CronJob, Kind::RoleBinding, Kind::Role, Kind::ServiceAccount];
+
+/// The step that makes the cluster follow the profile. `rendered` are the objects of the chart.
+pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value]) -> Option<Step> {
+    let Release { profile, target, names } = release;
+    let Some(schedule) = &profile.backup.schedule else { return delete(release, state) };
+
+    let rendered = with_stateful_sets(rendered).into_iter().find(|it| it["kind"] == "StatefulSet");
+    let set = &rendered.or_else(|| offline::stateful_set(state)).unwrap_or_default();
+    let offline = Offline { release, state, set };
+
+    let mut objects = objects(&offline);
+    let digest = digest::sha256_prefix([json!(objects).to_string().as_bytes()], 12);
+    if state.backup_job.as_ref().and_then(|job| job.metadata.annotation(SCHEDULE)) == Some(&digest)
+    {
+        return None;
+    }
+    for object in &mut objects {
+        object["metadata"]["annotations"] = json!({SCHEDULE: digest});
+    }
+
+    let mut permissions =
+        "its service account may read mqctl's Secret and run commands in the brokers".to_owned();
+    if offline.needs_helper_pods() {
+        permissions += ", and create and delete pods and StatefulSets in the namespace";
+    }
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    let title = format!("CronJob {}", BackupJob::name(&target.release));
+    let step = Step::changes(&title, format!("makes a backup at `{schedule}` (UTC)"))
+        .effects(vec![format!("{title} stops brokers for each backup; {permissions}")])
+        .run(kubectl::annotate_secret(target, &names.secret, SCHEDULE, &digest))
+        .run(kubectl::apply(target, Kind::CronJob, vec![StdinPart::Text(list.to_string())]))
+        .done(format!("{title} written"));
+    Some(step)
+}
+
+/// `None` if the release has no schedule.
+pub(crate) fn delete(release: &Release, state: &ClusterState) -> Option<Step> {
+    let Release { target, names, .. } = release;
+    state.secret_annotations.backup_schedule.as_ref()?;
+
+    let name = BackupJob::name(&target.release);
+    let step = Step::changes(format!("delete CronJob {name}"), "its backups stay")
+        .run(kubectl::delete(target, &KINDS.map(|kind| kind.named(&name))))
+        .run(kubectl::remove_annotation(target, &names.secret, SCHEDULE))
+        .done(format!("CronJob {name} deleted"));
+    Some(step)
+}
+
+fn objects(offline: &Offline<'_>) -> [Value; 4] {
+    const RBAC: &str = "rbac.authorization.k8s.io/v1";
+
+    let Release { profile, target, .. } = offline.release;
+    let name = BackupJob::name(&target.release);
+    let metadata = json!({"name": name, "labels": target.own_labels()});
+
+    // A further try also starts the broker that a killed one has left stopped.
+    let job =
+        json!({"backoffLimit": 1, "activeDeadlineSeconds": LONGEST_COPY, "template": pod(offline)});
+    [
+        json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}),
+        json!({"apiVersion": RBAC, "kind": "Role", "metadata": metadata, "rules": rules(offline)}),
+        json!({
+            "apiVersion": RBAC,
+            "kind": "RoleBinding",
+            "metadata": metadata,
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": name}],
+        }),
+        json!({
+            "apiVersion": "batch/v1",
+            "kind": "CronJob",
+            "metadata": metadata,
+            "spec": {
+                "schedule": profile.backup.schedule,
+                "timeZone": "Etc/UTC",
+                "concurrencyPolicy": "Forbid",
+                // A missed backup must not stop brokers at another time of day.
+                "startingDeadlineSeconds": 3600,
+                "successfulJobsHistoryLimit": 1,
+                "jobTemplate": {"spec": job},
+            },
+        }),
+    ]
+}
+
+fn rules(offline: &Offline<'_>) -> Vec<Value> {
+    let Release { target, names, .. } = offline.release;
+    let rule = |group: &str, resources: &[&str], verbs: &[&str], names: &[&String]| json!({"apiGroups": [group], "resources": resources, "verbs": verbs, "resourceNames": names});
+    let pods: Vec<&String> = names.pods.iter().collect();
+
+    let mut rules = vec![
+        rule("apps", &["statefulsets"], &["get", "list"], &[]),
+        rule("", &["pods", "services", "persistentvolumeclaims"], &["get", "list"], &[]),
+        rule("", &["pods/log"], &["get"], &pods),
+        rule("", &["pods/exec"], &["get", "create"], &pods),
+        rule("", &["configmaps"], &["get"], &[&names.evidence, &names.start_gate]),
+        rule("", &["secrets"], &["get"], &[&names.secret, &names.retired]),
+        rule("", &["secrets"], &["patch"], &[&names.secret]),
+        rule("coordination.k8s.io", &["leases"], &["create"], &[]),
+        rule(
+            "coordination.k8s.io",
+            &["leases"],
+            &["get", "update", "patch", "delete"],
+            &[&names.lease],
+        ),
+    ];
+    if target.has_operator {
+        rules.push(rule("rabbitmq.com", &["rabbitmqclusters"], &["get"], &[&target.release]));
+    }
+    if offline.needs_helper_pods() {
+        rules.extend([
+            rule("apps", &["statefulsets"], &["create", "patch", "delete", "watch"], &[]),
+            rule("", &["pods"], &["create", "patch", "delete", "watch"], &[]),
+            rule("", &["pods/exec"], &["get", "create"], &[]),
+            rule("", &["configmaps"], &["create", "patch", "list"], &[]),
+        ]);
+    }
+    rules
+}
+
+/// The job finds the release in the cluster, and needs neither profile nor chart.
+fn pod(offline: &Offline<'_>) -> Value {
+    let Release { profile, target, .. } = offline.release;
+    let settings = &profile.backup;
+
+    let release = format!("{}/{}", target.namespace, target.release);
+    let mut command = ["mqctl", "backup", "create", &release, "--yes"].map(str::to_owned).to_vec();
+    command.extend(settings.repository.iter().map(|location| format!("--repository={location}")));
+    command.extend(settings.keep.map(|keep| format!("--keep={keep}")));
+    command.extend(settings.cold.then(|| "--cold".to_owned()));
+
+    let mut security = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
+    if !offline.state.assigns_users {
+        security["runAsUser"] = json!(65534);
+    }
+    let pull_secrets = offline.set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
+
+    json!({
+        "metadata": {"labels": {"mqctl/backup": target.release}},
+        "spec": {
+            "serviceAccountName": BackupJob::name(&target.release),
+            "restartPolicy": "Never",
+            // After SIGTERM, mqctl starts the stopped broker.
+            "terminationGracePeriodSeconds": 180,
+            "enableServiceLinks": false,
+            "imagePullSecrets": pull_secrets.cloned().unwrap_or_default(),
+            "securityContext": security,
+            "containers": [{
+                "name": "backup",
+                "image": settings.image,
+                "command": command,
+                "env": [{"name": "HOME", "value": "/tmp"}],
+                "envFrom": [{"secretRef": {"name": settings.secret}}],
+                "resources": {"requests": {"cpu": "100m", "memory": "256Mi"}, "limits": {"cpu": "2", "memory": "1Gi"}},
+                "securityContext": {
+                    "allowPrivilegeEscalation": false,
+                    "readOnlyRootFilesystem": true,
+                    "capabilities": {"drop": ["ALL"]},
+                },
+                "volumeMounts": [{"name": "scratch", "mountPath": "/tmp"}],
+            }],
+            "volumes": [{"name": "scratch", "emptyDir": {}}],
+        },
+    })
+}

@@ -1,0 +1,132 @@
+//! `mqctl backup verify NAME [BACKUP]`
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::archive::{Mount, Unpack};
+use super::repository::Backup;
+use super::{RepositoryArgs, counts};
+use crate::context::Context;
+use crate::engine::{Condition, LocalChange, Plan, Step};
+use crate::error::exit_code::ExitCode;
+use crate::kube::kubectl;
+use crate::profile::Release;
+use crate::release::state::ClusterState;
+use crate::system::secret::{SecretKind, SecretStore};
+use crate::text::{mqctl, text};
+use crate::ui::output;
+use tasks::{BootCopies, MarkVerified};
+
+mod scratch;
+mod tasks;
+
+/// Boot a backup in a scratch namespace, and count its messages
+///
+/// The copy has a new Erlang cookie, no DNS, no plugin and no port for clients. So it can neither
+/// join the live cluster nor take messages from it. mqctl deletes the namespace afterwards.
+///
+/// Exit code 3 means that messages are missing.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  mqctl backup verify prodmq     test the newest backup")]
+pub struct VerifyArgs {
+    #[command(flatten)]
+    pub place: RepositoryArgs,
+    /// Backup to verify (default: the newest)
+    #[arg(value_name = "BACKUP")]
+    pub backup: Option<String>,
+    /// Only delete the namespace that an interrupted run has left
+    #[arg(long, conflicts_with = "backup")]
+    pub abandon: bool,
+}
+
+pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
+    let live = args.place.load(context)?;
+    context.require_kubectl()?;
+
+    let release = Release { target: scratch::target(&live.target), ..live.clone() };
+    let plan_of = |steps| Plan {
+        lease: None,
+        timeout: context.timeout_or(live.profile.timeouts.boot),
+        ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
+    };
+    let clean_up = plan_of(vec![delete_namespace(&release)]);
+    if args.abandon {
+        return context.run_plan(&clean_up, &mut SecretStore::default());
+    }
+
+    let repository = args.place.open(context, &live)?;
+    let backup = Arc::new(repository.select(&live.target, args.backup.as_deref())?);
+    let pull_secrets = fetch_pull_secrets(context, &live, &backup)?;
+    let plan = Plan {
+        summary: format!("verify {}: {}", backup.entry.id, backup.manifest.summary()),
+        next_steps: vec![format!("backup {} boots, and has its messages.", backup.entry.id).into()],
+        ..plan_of(steps(&release, &backup, pull_secrets))
+    };
+
+    let exit_code = context.run_plan(&plan, &mut SecretStore::default())?;
+    let has_ended = matches!(exit_code, ExitCode::Success | ExitCode::PartialFailure);
+    if !has_ended && !context.clean_up(|| Ok(clean_up)) {
+        let abandon = mqctl!["backup", "verify", live.profile.name, "--abandon"];
+        output::print_warning(text!["the copy may still exist; delete it: ", abandon]);
+    }
+    Ok(exit_code)
+}
+
+/// The copies pull the image as the release does.
+fn fetch_pull_secrets(context: &Context, live: &Release, backup: &Backup) -> Result<Vec<Value>> {
+    let names: Vec<String> =
+        backup.manifest.pull_secrets.iter().map(|name| format!("secret/{name}")).collect();
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let reply = context.tools.run(&kubectl::get(&live.target, &names), &SecretStore::default())?;
+    let mut secrets = kubectl::items(&reply);
+    secrets.retain(|secret| secret["type"] == "kubernetes.io/dockerconfigjson");
+    for secret in &mut secrets {
+        secret["metadata"] = json!({"name": secret["metadata"]["name"]});
+    }
+    Ok(secrets)
+}
+
+fn steps(release: &Release, backup: &Arc<Backup>, pull_secrets: Vec<Value>) -> Vec<Step> {
+    let target = &release.target;
+    let pods = backup.manifest.pods();
+
+    let detail = "with a pod and a volume for each broker; the live cluster is not touched";
+    let mut steps = vec![
+        Step::changes(format!("create namespace {}", target.namespace), detail)
+            .run(scratch::delete(target))
+            .run(scratch::create_namespace(target))
+            .repeat(scratch::create_pods(release, &backup.manifest, pull_secrets))
+            .action(LocalChange::Generate(SecretKind::ErlangCookie))
+            .done(format!("namespace {} created", target.namespace)),
+    ];
+
+    for (ordinal, pod) in pods.iter().enumerate() {
+        let mount = Mount { pod: pod.clone(), container: target.container.clone() };
+        let unpack = Unpack { backup: Arc::clone(backup), ordinal, mount };
+        steps.push(unpack.step().wait(Condition::Running(pod.clone())).action(unpack));
+    }
+
+    steps.push(
+        Step::changes("boot the copies", "with a new cookie, and without DNS, plugins and ports")
+            .action(BootCopies(Arc::clone(backup)))
+            .done("copies booted; each queue has a leader"),
+    );
+    steps.push(counts::compare(backup).action(MarkVerified(Arc::clone(backup))));
+    steps.push(delete_namespace(release));
+    steps
+}
+
+fn delete_namespace(release: &Release) -> Step {
+    let namespace = &release.target.namespace;
+    Step::changes(format!("delete namespace {namespace}"), "")
+        .run(scratch::delete(&release.target))
+        .done(format!("namespace {namespace} deleted"))
+}

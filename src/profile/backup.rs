@@ -1,0 +1,101 @@
+//! The section `backup`.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use schemars::JsonSchema;
+
+use super::schema::{DNS_NAME, NOT_BLANK};
+use crate::system::units::ParseError;
+
+/// Source: restic documentation, Preparing a new repository.
+const RESTIC_BACKENDS: [&str; 9] =
+    ["azure", "b2", "gs", "local", "rclone", "rest", "s3", "sftp", "swift"];
+pub(super) const SCHEDULE: &str = r"^[0-9*/,-]+( [0-9A-Za-z*?/,-]+){4}$";
+
+// The JSON Schema shows the comments of the fields to users.
+#[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
+#[schemars(inline, rename_all = "camelCase", deny_unknown_fields)]
+pub struct BackupSettings {
+    /// A folder, relative to the profile, or a restic repository such as `s3:HOST/BUCKET` or
+    /// `local:PATH`.
+    #[schemars(with = "Option<String>", pattern(NOT_BLANK))]
+    #[schemars(extend("examples" = ["s3:s3.example.com/backups"]))]
+    pub repository: Option<Location>,
+
+    /// Number of backups to keep. Each new backup deletes the older ones beyond it. Default: all.
+    #[schemars(range(min = 1, max = 10_000), extend("examples" = [14]))]
+    pub keep: Option<u32>,
+
+    /// Stop all brokers together, instead of one at a time.
+    #[schemars(with = "Option<bool>", extend("default" = false, "examples" = [true]))]
+    pub cold: bool,
+
+    /// When a job in the cluster makes a backup: five fields of cron, in UTC. Needs a restic
+    /// repository on a server, `secret` and `image`.
+    #[schemars(pattern(SCHEDULE), extend("examples" = ["0 2 * * *"]))]
+    pub schedule: Option<String>,
+
+    /// Secret with the environment variables of that job, such as `RESTIC_PASSWORD`.
+    #[schemars(pattern(DNS_NAME), extend("examples" = ["restic"]))]
+    pub secret: Option<String>,
+
+    /// mqctl's container image in your registry, for that job.
+    #[schemars(pattern(NOT_BLANK), extend("examples" = ["registry.example.com/mqctl:1"]))]
+    pub image: Option<String>,
+}
+
+impl BackupSettings {
+    /// The seconds after which the last backup counts as old.
+    pub(crate) fn longest_gap(&self) -> i64 {
+        let fields: Vec<&str> = self.schedule.iter().flat_map(|cron| cron.split(' ')).collect();
+        let days = match fields.as_slice() {
+            [_, _, "*", "*", "*"] => 2,
+            [] | [_, _, "*", "*", _] => 8,
+            [_, _, _, "*", _] => 32,
+            _ => 367,
+        };
+        days * 86_400
+    }
+}
+
+/// Where backups are stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Location {
+    Folder(PathBuf),
+    Restic(String),
+}
+
+impl FromStr for Location {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let expected = |form: &str| Err(ParseError(form.to_owned()));
+        let Some((backend, rest)) = text.split_once(':').filter(|(head, _)| !head.contains('/'))
+        else {
+            if text.trim().is_empty() {
+                return expected("a folder, or a restic repository");
+            }
+            return Ok(Self::Folder(text.into()));
+        };
+
+        if !RESTIC_BACKENDS.contains(&backend) {
+            return expected("a folder, or a restic repository such as s3:HOST/BUCKET");
+        }
+        let address = rest.split_once("//").map_or(rest, |(_, address)| address);
+        if address.split_once('@').is_some_and(|(login, _)| login.contains(':')) {
+            return expected("a repository without a password, which restic takes from a variable");
+        }
+        Ok(Self::Restic(text.to_owned()))
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Folder(path) => path.display().fmt(formatter),
+            Self::Restic(repository) => repository.fmt(formatter),
+        }
+    }
+}

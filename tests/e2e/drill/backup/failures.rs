@@ -1,0 +1,95 @@
+//! Backups and restores that are refused, fail or are killed.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use serde_json::json;
+
+use super::{CREATE, RESTORE, VERIFY, mqctl};
+use crate::drill::advice::shell;
+use crate::drill::ledger::Loss;
+use crate::drill::release::Release;
+use crate::harness::environment::{KHEPRI, MNESIA};
+use crate::harness::findings::until_first;
+use crate::harness::kills::{STEP, kill_after};
+use crate::harness::world::{NAME, World};
+
+fn ids(world: &World) -> Vec<String> {
+    let list = world.mqctl(&["backup", "list", NAME, "-o", "json"]).expect(0).json();
+    list["backups"].as_array().unwrap().iter().map(|it| it["id"].as_str().unwrap().into()).collect()
+}
+
+pub(super) fn bad_input(release: &mut Release) {
+    let Release { world, ledger, .. } = release;
+    ledger.write_through("mq-0");
+    for _ in 0..3 {
+        world.mqctl(&CREATE).expect(0);
+    }
+    let [newest, _] = &ids(world)[..] else { panic!("the profile keeps two backups") };
+    let pods = world.namespace.pods();
+
+    let archive = world.work().join(format!("backups/{}/mq/{newest}/mq-0.tar", world.namespace.0));
+    assert_eq!(fs::metadata(&archive).unwrap().permissions().mode() & 0o777, 0o600);
+    world.mqctl(&RESTORE[..4]).expect(64).assert_stderr(&["--confirm"]);
+
+    let mut bytes = fs::read(&archive).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(&archive, &bytes).unwrap();
+    world.mqctl(&RESTORE).expect(1).assert_stderr(&["checksum"]);
+    world.mqctl(&VERIFY).expect(1).assert_stderr(&["checksum", "deleted"]);
+
+    world.set_field("/image/tag", json!(MNESIA));
+    world.mqctl(&RESTORE).expect(78).assert_stderr(&["the backup is from RabbitMQ 4.3"]);
+    world.set_field("/image/tag", json!(KHEPRI));
+
+    // The limit for the size of a file acts like a disk that fills up during the copy.
+    let limited = "trap '' XFSZ; ulimit -f 100; mqctl backup create mq";
+    World::run(&mut shell(world, limited))
+        .expect(1)
+        .assert_stderr(&["too large", "all brokers run"]);
+    assert_eq!(ids(world)[0], *newest);
+    follow_fix(world, "BACKUP");
+
+    assert_eq!(world.namespace.pods(), pods);
+    assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
+}
+
+#[track_caller]
+fn follow_fix(world: &World, code: &str) {
+    let report = until_first(world, code);
+    let command = report["findings"][0]["steps"][0]["command"].as_str().expect("a command");
+    World::run(&mut shell(world, command)).expect(0);
+    world.assert_healthy();
+}
+
+pub(super) fn kills(release: &mut Release) {
+    let Release { world, ledger, .. } = &*release;
+    ledger.write_through("mq-0");
+
+    kill_after(world, &CREATE, "broker stopped");
+    follow_fix(world, "UNFINISHED");
+
+    let mut run = world.start(&CREATE);
+    run.wait_for_stderr("broker stopped", STEP);
+    run.signal("INT");
+    run.wait(STEP).expect(130).assert_stderr(&["all brokers run"]);
+
+    kill_after(world, &CREATE, "copied");
+    assert_eq!(ids(world), [""; 0]);
+    world.mqctl(&CREATE).expect(0);
+
+    kill_after(world, &VERIFY, "created");
+    mqctl(world, &VERIFY, &["--abandon"]).expect(0);
+
+    world.purge();
+    kill_after(world, &RESTORE, "helper pods created");
+    world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["a restore"]);
+    mqctl(world, &RESTORE, &["--abandon"]).expect(0);
+    assert_eq!(world.namespace.names("persistentvolumeclaims,pods"), [""; 0]);
+
+    for step in ["restore noted", "volumes created", "brokers deleted", "helper pods deleted"] {
+        kill_after(world, &RESTORE, step);
+    }
+    follow_fix(world, "UNFINISHED");
+    assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
+}

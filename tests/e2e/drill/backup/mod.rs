@@ -1,0 +1,116 @@
+//! Backups, restores and moves of volumes, each checked with the ledger.
+
+mod changes;
+mod failures;
+mod isolation;
+mod object_store;
+mod volumes;
+
+use serde_json::json;
+
+use super::ledger::Loss;
+use super::release::Release;
+use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD};
+use crate::harness::family::Family;
+use crate::harness::outage::assert_no_trace;
+use crate::harness::runner::Test;
+use crate::harness::running::RunResult;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+
+const CREATE: [&str; 4] = ["backup", "create", NAME, "--yes"];
+const VERIFY: [&str; 4] = ["backup", "verify", NAME, "--yes"];
+const RESTORE: [&str; 6] = ["backup", "restore", NAME, "--yes", "--confirm", NAME];
+
+pub(crate) fn tests() -> Vec<Test> {
+    let builtin = |tag, brokers| Setup::builtin(Helm::Four, tag, brokers);
+    let family = |family, brokers| Setup::family(family, Helm::Three, brokers);
+    let operator = |brokers| Setup::operator(Helm::Four, MNESIA, brokers);
+    let ledger = |name: &str, setup| {
+        test(&format!("ledger, {name}"), setup, |release| assert_eq!(round_trip(release), [""; 0]))
+    };
+
+    vec![
+        ledger("3 on Khepri", builtin(KHEPRI, 3)),
+        ledger("3 on Mnesia", builtin(MNESIA, 3)).long(),
+        ledger("3 on 3.10", builtin(OLD, 3)).long(),
+        ledger("5 on Khepri", builtin(KHEPRI, 5)).long(),
+        ledger("5 on Mnesia", builtin(MNESIA, 5)).long(),
+        ledger("operator", operator(3)).long(),
+        ledger("chart bitnami", family(Family::Bitnami, 3)).long(),
+        ledger("chart stable", family(Family::Stable, 1)).long(),
+        ledger("chart cloudpirates", family(Family::CloudPirates, 1)).long(),
+        ledger("chart groundhog2k", family(Family::Groundhog2k, 1)).long(),
+        test("another namespace", builtin(MNESIA, 1), other_namespace).long(),
+        test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
+        test("kills", builtin(KHEPRI, 1), failures::kills).long(),
+        test("verify is isolated", builtin(KHEPRI, 3), isolation::traps).long(),
+        test("schedule and S3", builtin(KHEPRI, 1), object_store::schedule_and_second_cluster)
+            .long()
+            .on_test_cluster("ipv4"),
+        test("other volumes", builtin(KHEPRI, 3), volumes::smaller).long(),
+        test("other volumes, operator", operator(1), volumes::smaller).long(),
+        test("other class", builtin(MNESIA, 1), volumes::other_class)
+            .long()
+            .alone()
+            .on_test_cluster("ipv4"),
+    ]
+}
+
+fn test(name: &str, setup: Setup, body: fn(&mut Release)) -> Test {
+    setup.if_possible(Test::new(name, move || {
+        let mut release = Release::install(setup, "backup");
+        use_folder(&mut release.world);
+        body(&mut release);
+    }))
+}
+
+fn use_folder(world: &mut World) {
+    world.set_field("/backup", json!({"repository": "../backups", "keep": 2}));
+}
+
+fn mqctl(world: &World, command: &[&str], flags: &[&str]) -> RunResult {
+    world.mqctl(&[command, flags].concat())
+}
+
+/// Makes a backup while clients publish and queues change, and restores it over the release.
+/// Returns the broken promises.
+pub(super) fn round_trip(release: &mut Release) -> Vec<String> {
+    use_folder(&mut release.world);
+    let Release { world, ledger, .. } = &*release;
+    for pod in world.brokers() {
+        ledger.write_through(pod);
+    }
+
+    let traffic = ledger.start_traffic();
+    let has_changes = changes::back_up_meanwhile(world);
+    drop(traffic);
+    assert_no_trace(world);
+    // The restore must undo this.
+    world.namespace.shell(world.pod(0), "rabbitmqctl delete_queue quorum");
+
+    world.mqctl(&RESTORE).expect(0);
+    world.assert_healthy();
+    assert_no_trace(world);
+    if has_changes {
+        changes::assert_restored(world);
+    }
+    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+    ledger.audit(&Loss { newest: true, ..Loss::default() })
+}
+
+/// The other computer has neither the profile nor the secrets.
+fn other_namespace(release: &mut Release) {
+    let Release { world, ledger, .. } = &*release;
+    ledger.write_through("mq-0");
+    world.mqctl(&CREATE).expect(0);
+    world.purge();
+
+    let other = World::new("restored", Helm::Three, MNESIA, 1);
+    std::fs::remove_dir_all(other.work().join("profiles")).unwrap();
+    let repository = format!("--repository={}", world.work().join("backups").display());
+    mqctl(&other, &RESTORE, &[&repository, "-n", &other.namespace.0]).expect(0);
+
+    other.assert_healthy();
+    assert_eq!(ledger.moved_to(&other).audit(&Loss::default()), [""; 0]);
+}

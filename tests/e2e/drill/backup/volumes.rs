@@ -1,0 +1,47 @@
+//! Upgrades to a smaller size, and to another StorageClass.
+
+use serde_json::{Value, json};
+
+use crate::drill::advice::shell;
+use crate::drill::ledger::Loss;
+use crate::drill::release::Release;
+use crate::harness::kills::kill_after;
+use crate::harness::world::{NAME, World};
+
+const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
+
+pub(super) fn smaller(release: &mut Release) {
+    move_to(release, &json!({"size": "512Mi"}), &["copied and compared"]);
+}
+
+pub(super) fn other_class(release: &mut Release) {
+    move_to(release, &json!({"class": "small", "size": "100Mi"}), &[]);
+}
+
+fn move_to(release: &mut Release, storage: &Value, kills: &[&str]) {
+    let broken = release.under_traffic(&Loss::default(), |Release { world, .. }| {
+        let before = world.namespace.object("pvc", &world.claim(0));
+        world.set_field("/storage", storage.clone());
+        for step in kills {
+            kill_after(world, &UPGRADE, step);
+        }
+        let upgrade = world.mqctl(&UPGRADE).expect(0);
+
+        let claims = world.namespace.list("pvc");
+        let old =
+            claims.iter().find(|claim| claim["spec"]["volumeName"] == before["spec"]["volumeName"]);
+        assert_eq!(old.expect("the old volume stays")["status"]["phase"], "Bound");
+        assert_eq!(claims.len(), 2 * world.brokers().len());
+
+        let delete = upgrade.stderr.lines().find_map(|line| line.split_once("delete them: "));
+        World::run(&mut shell(world, delete.expect("a hint").1)).expect(0);
+        for claim in world.namespace.list("pvc") {
+            assert_eq!(claim["spec"]["resources"]["requests"]["storage"], storage["size"]);
+            let class = storage.get("class").unwrap_or(&before["spec"]["storageClassName"]);
+            assert_eq!(claim["spec"]["storageClassName"], *class);
+        }
+        world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+        Vec::new()
+    });
+    assert_eq!(broken, [""; 0], "{}", release.transcript());
+}
