@@ -19,6 +19,7 @@
 #![allow(unreachable_pub, reason = "a test binary has no outside")]
 
 mod applications;
+mod backup;
 mod bundle;
 mod charts;
 mod cli;

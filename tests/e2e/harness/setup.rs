@@ -9,6 +9,7 @@ use super::world::World;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Chart {
     Builtin,
+    BuiltinWithFullNames,
     Operator,
     Of(Family),
 }
@@ -27,6 +28,11 @@ impl Setup {
         Self { chart: Chart::Builtin, helm, tag, brokers }
     }
 
+    /// The built-in chart with the namespace and the cluster domain in its node names.
+    pub(crate) const fn with_full_names(self) -> Self {
+        Self { chart: Chart::BuiltinWithFullNames, ..self }
+    }
+
     pub(crate) const fn operator(helm: Helm, tag: &'static str, brokers: u32) -> Self {
         Self { chart: Chart::Operator, helm, tag, brokers }
     }
@@ -40,6 +46,7 @@ impl Setup {
         let mut world = World::new(name, self.helm, self.tag, self.brokers);
         match self.chart {
             Chart::Builtin => {}
+            Chart::BuiltinWithFullNames => world.set_field("/values/nodeNames", "full".into()),
             Chart::Operator => operator::set_chart(&mut world),
             Chart::Of(family) => family.set_chart(&mut world),
         }

@@ -44,7 +44,7 @@ fn follow(world: &World, output: &str) -> RunResult {
     let (_, rest) = output.split_once("mqctl queues move").expect("a suggested move");
     let words = shell_words::split(rest.lines().next().unwrap()).unwrap();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    world.mqctl(&[&["queues", "move", "--yes"], &words[..]].concat())
+    world.mqctl(&[&["queues", "move", "--yes", "--confirm", NAME], &words[..]].concat())
 }
 
 fn commands(world: &mut World) {
@@ -139,6 +139,7 @@ fn deliveries_count_anew(world: &World, client: &Client) {
     }
 
     client.reject(&origin, 1, false);
+    await_ready(world, client, &dead, 1);
     let policy = format!(r#"rabbitmqctl set_policy {origin} '^{origin}$' '{{"expires": 900000}}'"#);
     world.namespace.shell(world.pod(0), &policy);
     let refused = queues(world, "move", &[&dead, "--to-origin"]).expect(1);

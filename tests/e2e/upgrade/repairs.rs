@@ -130,9 +130,9 @@ fn growth(world: &mut World) {
     world.assert_healthy();
     world.set_field("/storage/size", json!("1Gi"));
     world
-        .mqctl(&RECREATE)
+        .mqctl(&["install", NAME, "--yes"])
         .expect(78)
-        .assert_stderr(&["volumes cannot shrink", "nothing was changed"]);
+        .assert_stderr(&["copies the data to new volumes", "nothing was changed"]);
     world.set_field("/storage/size", json!("2Gi"));
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     drain(world, &password);

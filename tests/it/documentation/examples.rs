@@ -15,7 +15,8 @@ use crate::program::{self, REPOSITORY};
 use crate::shown::{CONTEXT, HOME, Page, Stop};
 
 /// These pages have their own tests.
-const TESTED_ELSEWHERE: [&str; 5] = [
+const TESTED_ELSEWHERE: [&str; 6] = [
+    "docs/backup-restore.md",
     "docs/throughput.md",
     "docs/tour.md",
     "docs/from-a-makefile.md",

@@ -251,7 +251,7 @@ fn recovery_restores_the_saved_statefulset() {
 fn rejects_impossible_volume_changes_with_alternatives() {
     let smaller = changed(&DEPLOYED.replace("8Gi", "4Gi"));
     smaller.profile("prodmq", &format!("{PROFILE}storage: {{size: 4Gi}}\n"));
-    assert_snapshot!(refused(&smaller.run(&RECREATE)), @"
+    assert_snapshot!(refused(&smaller.run(&["install", "prodmq", "--yes"])), @"
     error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 have 8Gi, the profile wants 4Gi, and volumes cannot shrink; nothing was changed
     hint: restore the old `storage` in the profile
     hint: mqctl init prodmq-new --size 4Gi   # a second release with new volumes: see mqctl explain VOLUMES
@@ -261,7 +261,7 @@ fn rejects_impossible_volume_changes_with_alternatives() {
         changed(&DEPLOYED.replace("spec: {resources", "spec: {storageClassName: fast, resources"));
     class.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
     class.object("storageclass.fast", &objects::named("StorageClass", "fast"));
-    assert_snapshot!(refused(&class.run(&RECREATE)), @"
+    assert_snapshot!(refused(&class.run(&["install", "prodmq", "--yes"])), @"
     error: `storage.class`: existing volumes cannot change from the default to fast; nothing was changed
     hint: restore the old `storage` in the profile
     hint: mqctl init prodmq-new --storage-class fast   # a second release with new volumes: see mqctl explain VOLUMES

@@ -8,6 +8,7 @@ mod volumes;
 
 use serde_json::json;
 
+use super::advice::shell;
 use super::ledger::Loss;
 use super::release::Release;
 use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD};
@@ -17,6 +18,7 @@ use crate::harness::runner::Test;
 use crate::harness::running::RunResult;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
+use crate::shown::Page;
 
 const CREATE: [&str; 4] = ["backup", "create", NAME, "--yes"];
 const VERIFY: [&str; 4] = ["backup", "verify", NAME, "--yes"];
@@ -42,6 +44,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ledger("chart cloudpirates", family(Family::CloudPirates, 1)).long(),
         ledger("chart groundhog2k", family(Family::Groundhog2k, 1)).long(),
         test("another namespace", builtin(MNESIA, 1), other_namespace).long(),
+        test("the page, with full node names", builtin(KHEPRI, 1).with_full_names(), page).long(),
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
         test("kills", builtin(KHEPRI, 1), failures::kills).long(),
         test("verify is isolated", builtin(KHEPRI, 3), isolation::traps).long(),
@@ -113,4 +116,21 @@ fn other_namespace(release: &mut Release) {
 
     other.assert_healthy();
     assert_eq!(ledger.moved_to(&other).audit(&Loss::default()), [""; 0]);
+}
+
+/// The node names are those of an earlier mqctl, whose profiles do not mention them.
+fn page(release: &mut Release) {
+    let Release { world, ledger, .. } = release;
+    world.profile["values"].as_object_mut().unwrap().remove("nodeNames");
+    use_folder(world);
+    let pods = world.namespace.pods();
+    world.install();
+    assert_eq!(world.namespace.pods(), pods);
+    ledger.write_through("mq-0");
+
+    for command in Page::read("docs/backup-restore.md").blocks("sh").flat_map(str::lines) {
+        World::run(&mut shell(world, &command.replace("prodmq", NAME))).expect(0);
+    }
+    mqctl(world, &RESTORE, &["-n", "elsewhere"]).expect(78).assert_stderr(&["only in namespace"]);
+    assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
 }

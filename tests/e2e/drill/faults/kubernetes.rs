@@ -32,7 +32,12 @@ pub(super) fn rows() -> Vec<Fault> {
         },
         Fault {
             evidence: &["names end with corp.test"],
-            ..Fault::new("the profile has another cluster domain", ONE_BROKER, other_domain, "DNS")
+            ..Fault::new(
+                "the profile has another cluster domain",
+                ONE_BROKER.with_full_names(),
+                other_domain,
+                "DNS",
+            )
         },
         Fault::new("the headless Service is deleted", ON_MNESIA, no_headless_service, "DNS"),
         Fault {

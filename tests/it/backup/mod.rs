@@ -1,0 +1,127 @@
+//! The plans and the refusals of `backup`. The end-to-end tests copy and restore real data.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::world::{PROFILE, World};
+
+const SETTINGS: &str = "backup: {repository: ../backups}\n";
+const ID: &str = "2026-01-01T02-00-00Z";
+const CREATE: [&str; 4] = ["backup", "create", "prodmq", "--yes"];
+const RESTORE: [&str; 6] = ["backup", "restore", "prodmq", "--yes", "--confirm", "prodmq"];
+
+fn data(pod: &str, bytes: u64) -> Value {
+    let node = format!("rabbit@{pod}.prodmq-headless");
+    let folder = format!("/var/lib/rabbitmq/mnesia/{node}");
+    json!({
+        "pod": pod, "node": node, "version": "4.3.6", "khepri": true, "bytes": bytes,
+        "folder": folder, "flagsFile": format!("{folder}-feature_flags"),
+    })
+}
+
+/// Each broker has this many bytes.
+pub fn answer_with_data(world: &World, bytes: u64) {
+    let queue = json!({
+        "vhost": "/", "name": "thumbs", "type": "classic", "messages": 500, "transient": 120,
+        "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false,
+    });
+    world.answer("kubectl * exec *mqctl_backup:describe*", &data("prodmq-0", bytes));
+    world.answer("kubectl * exec *mqctl_backup:count*", &json!({"queues": [queue]}));
+}
+
+fn running(bytes: u64) -> World {
+    let world = World::installed();
+    world.profile("prodmq", &format!("{PROFILE}{SETTINGS}"));
+    answer_with_data(&world, bytes);
+    world
+}
+
+/// A manifest with this change, and without its archives.
+fn with_manifest(pointer: &str, value: Value) -> World {
+    let copies = ["prodmq-0", "prodmq-1", "prodmq-2"].map(|pod| data(pod, 1 << 20));
+    let mut manifest = json!({
+        "format": 1, "began": "2026-01-01T02:00:00Z", "isCold": false, "image": "rabbitmq",
+        "pullSecrets": [], "resources": {}, "mount": "/var/lib/rabbitmq", "profile": PROFILE,
+        "claimAnnotations": {"mqctl/node-names": "portable"}, "username": "user",
+        "copies": copies, "queues": [],
+    });
+    *manifest.pointer_mut(pointer).unwrap() = value;
+
+    let world = running(0);
+    let folder = format!("work/backups/rabbitmq/prodmq/{ID}");
+    std::fs::create_dir_all(world.path(&folder)).unwrap();
+    world.write(&format!("{folder}/manifest.json"), &manifest.to_string());
+    world
+}
+
+#[track_caller]
+fn assert_refused(world: &World, args: &[&str], words: &str) {
+    let run = world.run(args);
+    run.assert_unchanged();
+    assert!(
+        run.stderr.split_once("error: ").is_some_and(|(_, error)| error.contains(words)),
+        "{run}"
+    );
+}
+
+#[test]
+fn the_plan_says_what_is_away_and_what_is_not_copied() {
+    let world = running(100 << 20);
+    let plans = [&["--dry-run"][..], &["--dry-run", "--cold"]]
+        .map(|flags| world.run(&[&CREATE, flags].concat()).assert_exit(0).stdout);
+    assert_snapshot!(plans.join("\n"));
+}
+
+#[test]
+fn stops_no_broker_without_a_usable_repository() {
+    assert_refused(&running(1 << 60), &CREATE, "free, and the backup needs");
+
+    let world = World::installed();
+    let with = |repository| [&CREATE[..], &["--repository", repository]].concat();
+    assert_refused(&world, &CREATE, "no repository");
+    assert_refused(&world, &with("s3:example.test/bucket"), "install restic");
+
+    let run = world.run(&with("rest:https://me:canary@example.test")).assert_exit(64);
+    assert!(!run.stderr.contains("canary"), "{run}");
+}
+
+#[test]
+fn refuses_a_restore_that_cannot_work() {
+    let full_name = "rabbit@prodmq-0.prodmq-headless.shop.svc.cluster.local";
+    for (pointer, value, words) in [
+        ("/format", json!(1), "is incomplete"),
+        ("/format", json!(2), "needs a newer mqctl"),
+        ("/copies/0/folder", json!("/var/lib/rabbitmq/../../../etc"), "damaged"),
+        ("/copies/0/node", json!(full_name), "only in namespace `shop`"),
+        ("/copies/0/version", json!("4.3.99"), "is from RabbitMQ 4.3.99"),
+        ("/copies/1/bytes", json!(8_u64 << 30), "storage: {size: 10Gi}"),
+        ("/copies", json!([data("prodmq-0", 1)]), "replicas: 1"),
+    ] {
+        assert_refused(&with_manifest(pointer, value), &RESTORE, words);
+    }
+}
+
+#[test]
+fn a_profile_from_a_backup_reads_no_secret_unasked() {
+    let profile = format!("{PROFILE}credentials: {{password: {{env: HOME}}}}\n");
+    let world = with_manifest("/profile", json!(profile));
+    std::fs::remove_dir_all(world.path("work/profiles")).unwrap();
+    assert_refused(&world, &[&RESTORE[..], &["--repository=backups"]].concat(), "check that first");
+}
+
+#[test]
+fn an_old_backup_is_shown_and_warned_of() {
+    let world = crate::doctor::probed(running(0));
+    let file = "cluster/secret.prodmq-mqctl-credentials";
+    let mut secret: Value =
+        serde_json::from_slice(&std::fs::read(world.path(file)).unwrap()).unwrap();
+    let note =
+        json!({"id": ID, "repository": "/backups", "time": "2020-01-01T02:00:00Z", "messages": 7});
+    secret["metadata"]["annotations"]["mqctl/last-backup"] = json!(note.to_string());
+    world.write(file, &secret.to_string());
+
+    let page = world.run(&["status", "prodmq"]).stdout;
+    assert!(page.contains("ago (7 messages, in /backups)"), "{page}");
+    let page = world.run(&["doctor", "prodmq"]).stdout;
+    assert!(page.contains("BACKUP  no backup for"), "{page}");
+}
