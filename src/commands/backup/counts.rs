@@ -55,7 +55,7 @@ pub(super) struct CountedQueue {
     pub(super) transient: u64,
     pub(super) unacked: u64,
     pub(super) consumers: u64,
-    /// The queue may end with its broker, with its consumers, or after a time.
+    /// The queue may end with its broker, with its consumers, or within an hour.
     pub(super) is_temporary: bool,
     /// A stream that deletes its oldest messages.
     pub(super) has_retention: bool,
@@ -130,10 +130,14 @@ impl Comparison {
 
             let transient = settle(&mut gone, &mut (queue.messages - queue.lasting()));
             let mut consumed = settle(&mut gone, &mut queue.in_flight.clone());
-            let mut expired = if queue.has_retention { std::mem::take(&mut gone) } else { 0 };
+            // A stream always keeps its newest segment.
+            let is_trimmed = queue.has_retention && restored > Some(0);
+            let mut expired = if is_trimmed { std::mem::take(&mut gone) } else { 0 };
             if queue.kind != QueueType::Stream {
                 expired = settle(&mut gone, &mut all_expired);
-                consumed += settle(&mut gone, &mut all_delivered);
+                if present.get(&queue.id).is_some_and(|queue| queue.consumers > 0) {
+                    consumed += settle(&mut gone, &mut all_delivered);
+                }
             }
 
             balances.push(Balance {
@@ -154,7 +158,7 @@ impl Comparison {
 
     fn page(&self) -> Page {
         let headings =
-            ["queue", "counted", "restored", "transient", "expired", "consumed", "missing"];
+            ["queue", "at backup", "restored", "transient", "expired", "consumed", "missing"];
         let mut rows = vec![headings.map(str::to_owned).to_vec()];
         for balance in self.0.iter().take(MOST_ROWS) {
             let Balance { id, counted, restored, transient, expired, consumed, missing, .. } =

@@ -58,6 +58,9 @@ pub(super) struct BrokerCopy {
     /// Data outside `folder`, which mqctl cannot copy.
     #[serde(skip_serializing)]
     pub(super) other_folders: Vec<String>,
+    /// With fewer free bytes, the broker raises an alarm.
+    #[serde(skip_serializing)]
+    pub(super) disk_limit: u64,
     pub(super) links: Vec<Link>,
     /// Of the files, and after the copy of the archive.
     pub(super) bytes: u64,

@@ -22,6 +22,8 @@ use crate::system::process::StdinPart;
 
 /// The longest life of a helper pod, in seconds.
 pub(super) const LONGEST_COPY: u32 = 12 * 3600;
+/// Seconds for the replacement of a broker's pod, for estimates.
+pub(super) const RESTART_OF_POD: u64 = 60;
 
 pub(super) struct Offline<'a> {
     pub(super) release: &'a Release,

@@ -19,6 +19,7 @@ describe(_Input) ->
       flagsFile => path(rabbit_feature_flags:enabled_feature_flags_list_file()),
       otherFolders => [ path(Path) || Path <- Others, not lists:prefix(filename:split(Folder), filename:split(Path)) ],
       bytes => mqctl_files:folder_size(Folder),
+      diskLimit => rabbit_disk_monitor:get_disk_free_limit(),
       links => [ #{plugin => Plugin, name => mqctl_text:from_bytes(proplists:get_value(name, Parameter))}
                  || {Component, Plugin} <- [{<<"shovel">>, shovel}, {<<"federation-upstream">>, federation}],
                     Parameter <- rabbit_runtime_parameters:list_component(Component) ]
@@ -68,7 +69,7 @@ count_queue(Queue) ->
     #{ready := Ready, unacked := Unacked, consumers := Consumers} = mqctl_queues:counts(Queue),
     Settings = mqctl_queues:settings(Queue),
 
-    IsTemporary = amqqueue:is_auto_delete(Queue) orelse not amqqueue:is_durable(Queue) orelse is_map_key(<<"expires">>, Settings),
+    IsTemporary = amqqueue:is_auto_delete(Queue) orelse not amqqueue:is_durable(Queue) orelse maps:get(<<"expires">>, Settings, infinity) < 3600000,
     {Messages, Persistent} = messages(Type, Queue, Ready + Unacked),
     Members = members(Type, Queue),
     #{

@@ -37,6 +37,8 @@ pub const COPIES_ANNOTATION: &str = "mqctl/password-copies";
 pub struct SecretAnnotations {
     /// Whether the Secret exists.
     pub exists: bool,
+    /// It stays the same from the first installation until a purge.
+    pub uid: Option<String>,
     /// The first user of the brokers.
     pub username: Option<String>,
     /// The image tag that the volumes were created for.
@@ -89,6 +91,7 @@ impl SecretAnnotations {
 
         Self {
             exists: true,
+            uid: Some(secret.metadata.uid.clone()),
             username: username.and_then(|bytes| String::from_utf8(bytes).ok()),
             tag: annotation(IMAGE_TAG),
             booted: annotation(BOOTED_TAG),

@@ -97,8 +97,20 @@ fn refuses_a_restore_that_cannot_work() {
         ("/copies/1/bytes", json!(8_u64 << 30), "storage: {size: 10Gi}"),
         ("/copies", json!([data("prodmq-0", 1)]), "replicas: 1"),
     ] {
-        assert_refused(&with_manifest(pointer, value), &RESTORE, words);
+        assert_refused(&with_manifest(pointer, value), &[&RESTORE[..], &[ID]].concat(), words);
     }
+
+    let world = with_manifest("/format", json!(1));
+    assert_refused(&world, &RESTORE, "from another installation");
+    world.profile("prodmq", &format!("{PROFILE}{SETTINGS}values: {{nodeNames: full}}\n"));
+    assert_refused(&world, &RESTORE, "nodeNames: portable");
+}
+
+#[test]
+fn keeps_the_backups_of_another_installation() {
+    let world = with_manifest("/format", json!(1));
+    let plan = world.run(&[&CREATE[..], &["--keep=1", "--dry-run"]].concat()).assert_exit(0).stdout;
+    assert!(!plan.contains(ID), "{plan}");
 }
 
 #[test]

@@ -13,6 +13,11 @@ persistence
 {{ .Release.Name }}-nodes.{{ .Release.Namespace }}
 {{- end }}
 
+{{/* The operator names its brokers with their namespace. */}}
+{{- define "mqctl-rabbitmq.hasPortableNames" -}}
+{{- "" -}}
+{{- end }}
+
 {{- define "mqctl-rabbitmq.nodeDomain" -}}
 {{ include "mqctl-rabbitmq.domain" . }}
 {{- end }}

@@ -143,7 +143,7 @@ fn plan(
     lint::require_lasting_data(release, &forecast, "a backup")?;
 
     let mut earlier = repository.entries(&target.release)?;
-    earlier.retain(|entry| entry.namespace == target.namespace);
+    earlier.retain(|entry| entry.is_from(target, state));
 
     let offline = Offline { release, state, set };
     let copies = describe_brokers(context, release, state)?;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
 use crate::commands::backup::archive::{ASSUMED_RATE, Mount};
 use crate::commands::backup::manifest::{BrokerCopy, Manifest};
-use crate::commands::backup::offline::{self, Offline};
-use crate::commands::backup::repository::{Backup, Entry};
+use crate::commands::backup::offline::{self, Offline, RESTART_OF_POD};
+use crate::commands::backup::repository::{Backup, Entry, origin_file};
 use crate::commands::deploy::planner::{log_in, ready_line};
 use crate::commands::deploy::preconditions::refusal;
 use crate::engine::{Condition, Plan, Step};
@@ -27,8 +27,6 @@ use crate::ui::output::{format_age, format_bytes};
 
 /// Seconds for the stop and the start of a broker, for estimates.
 const RESTART: u64 = 15;
-/// The same, if its pod is replaced.
-const RESTART_OF_POD: u64 = 60;
 
 pub(super) struct CreateInput<'a> {
     pub(super) offline: Offline<'a>,
@@ -65,7 +63,7 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     require_restartable(&offline, manifest, cluster)?;
 
     let prepare = Step::changes("open the repository", backup.repository.to_string())
-        .action(PrepareRepository(Arc::clone(&backup)))
+        .action(PrepareRepository { backup: Arc::clone(&backup), origin_file: origin_file(state) })
         .done("repository opened");
     let mut steps = vec![prepare];
 

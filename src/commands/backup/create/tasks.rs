@@ -33,9 +33,14 @@ struct Results {
     /// The size and the checksum of each archive, by ordinal.
     archives: BTreeMap<usize, (u64, String)>,
     note: Option<BackupNote>,
+    warnings: Vec<String>,
 }
 
 impl Finding for Results {
+    fn warnings(&self) -> Vec<String> {
+        self.warnings.clone()
+    }
+
     fn to_json(&self) -> Option<(&'static str, Value)> {
         Some(("backup", json!(self.note.as_ref()?)))
     }
@@ -98,7 +103,10 @@ impl Results {
 }
 
 #[derive(Debug)]
-pub(super) struct PrepareRepository(pub(super) Arc<Backup>);
+pub(super) struct PrepareRepository {
+    pub(super) backup: Arc<Backup>,
+    pub(super) origin_file: String,
+}
 
 impl Task for PrepareRepository {
     fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
@@ -106,7 +114,9 @@ impl Task for PrepareRepository {
     }
 
     fn run(&self, _: &mut Execution<'_>) -> Result<()> {
-        self.0.repository.prepare()
+        let Backup { repository, entry, .. } = &*self.backup;
+        repository.prepare()?;
+        repository.put(entry, &self.origin_file, &mut |file| Ok(writeln!(file)?))
     }
 }
 
@@ -215,8 +225,11 @@ impl Task for DeleteBackups {
     /// The new backup is complete, and a later one can try again.
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         if let Err(error) = self.repository.delete(&self.entries) {
-            run.done_message =
-                Some(format!("warning: earlier backups were not deleted: {error:#}"));
+            run.done_message = Some("earlier backups stay".to_owned());
+            run.report
+                .finding::<Results>()
+                .warnings
+                .push(format!("earlier backups were not deleted: {error:#}"));
         }
         Ok(())
     }

@@ -6,9 +6,11 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::{Value, json};
 
+use super::archive::ASSUMED_RATE;
 use super::create;
 use super::manifest::BrokerCopy;
-use super::offline::{self, LONGEST_COPY, Offline};
+use super::offline::{self, LONGEST_COPY, Offline, RESTART_OF_POD};
+use crate::chart::ChartRef;
 use crate::commands::deploy::planner::log_in;
 use crate::commands::deploy::preconditions::{refusal, require_running_set};
 use crate::context::Context;
@@ -25,7 +27,7 @@ use crate::release::state::{ClusterState, Existence, VolumeClaim};
 use crate::system::process::StdinPart;
 use crate::system::units::count;
 use crate::text::{Text, mqctl, text};
-use crate::ui::output::{self, format_bytes};
+use crate::ui::output::{self, format_age, format_bytes};
 use swap::{OLD_VOLUME_OF, SwapVolumes};
 
 mod swap;
@@ -69,17 +71,23 @@ pub(crate) fn plan(
     steps.push(log_in(release));
 
     let selector = format!("--selector={OLD_VOLUME_OF}={}", target.release);
-    let delete_old = target.kubectl(&["delete", "persistentvolumeclaims", &selector]);
+    let delete_old = target.kubectl(&["delete", "pvc", &selector]);
     let away = if names.pods.len() < 3 { "all queues are" } else { "its classic queues are" };
+    let largest = copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
+    let time = format_age(RESTART_OF_POD + largest / ASSUMED_RATE);
     let warnings = vec![
-        format!("while a broker is copied, {away} away; transient messages are lost").into(),
+        format!("for each broker, {away} away for about {time}; transient messages are lost")
+            .into(),
         text!["the old volumes stay until you delete them: ", delete_old],
     ];
 
     let class = storage.class.as_deref().unwrap_or("the same class");
     let volumes = count(claims.len(), "volume");
     let plan = Plan {
-        summary: format!("move {volumes} to {} of {class}; the upgrade follows", storage.size),
+        summary: format!(
+            "move {volumes} to {} of {class}; a second plan then updates the release",
+            storage.size
+        ),
         warnings,
         ..new_plan(context, release, state, steps)
     };
@@ -102,9 +110,11 @@ pub(crate) fn settle(context: &Context, release: &Release) -> Result<Plan> {
         for claim in &release.names.claims {
             step = step.action(SwapVolumes { claim: claim.clone(), is_copied: false });
         }
-        steps.push(
-            offline.start(offline.recreate_set(step), &release.names.pods).done("all brokers run"),
-        );
+        step = offline.start(offline.recreate_set(step), &release.names.pods);
+        for pod in &release.names.pods {
+            step = with_disk_limit(step, release, pod);
+        }
+        steps.push(step.done("all brokers run"));
     }
 
     let summary = "end the interrupted move of the volumes".to_owned();
@@ -128,14 +138,37 @@ fn new_plan(context: &Context, release: &Release, state: &ClusterState, steps: V
 
 fn require_room(release: &Release, copy: &BrokerCopy, claim: &VolumeClaim) -> Result<()> {
     let size = &release.profile.storage.size;
-    if size.bytes() >= copy.needed_bytes() {
+    let needed = copy.needed_bytes() + derived_disk_limit(release).unwrap_or(copy.disk_limit);
+    if size.bytes() >= needed {
         return Ok(());
     }
 
-    let needed = format_bytes(copy.needed_bytes());
-    let message = format!("`storage.size`: {size} is too small, `{}` needs {needed}", copy.pod);
+    let needed = format_bytes(needed);
+    let message = format!(
+        "`storage.size`: {size} is too small, `{}` needs {needed} with its disk limit",
+        copy.pod
+    );
     let setting = Text::setting(format!("storage: {{size: {}}}", claim.size()));
     Err(refusal(ErrorCode::Volumes, &message).hint(setting.comment("in the profile")).into())
+}
+
+/// The `disk_free_limit` that mqctl's own charts derive from the size, unless the profile sets one.
+fn derived_disk_limit(release: &Release) -> Option<u64> {
+    let profile = &release.profile;
+    let values = json!(profile.values).to_string();
+    let is_set = values.contains("diskFreeLimit") || values.contains("disk_free_limit");
+    (profile.chart == ChartRef::Builtin && !is_set)
+        .then(|| (profile.storage.size.bytes() / 8).min(4 << 30))
+}
+
+/// The broker has booted with the limit for its old volume, which may exceed the new one.
+fn with_disk_limit(step: Step, release: &Release, pod: &str) -> Step {
+    let Some(bytes) = derived_disk_limit(release) else { return step };
+    step.repeat(kubectl::exec(
+        &release.target,
+        pod,
+        &["rabbitmqctl", "set_disk_free_limit", &bytes.to_string()],
+    ))
 }
 
 /// This permission is for the whole cluster, so the check of the others does not cover it.
@@ -178,7 +211,8 @@ fn move_one(offline: &Offline<'_>, ordinal: usize, claim: &VolumeClaim, bytes: u
     [
         stop.done(format!("{pod} stopped")),
         copy.done(format!("{name} copied and compared")),
-        start.done(format!("{pod} runs on the new volume")),
+        with_disk_limit(start, release, pod)
+            .done(format!("{pod} runs on the new volume; {name}-old-* stays")),
     ]
 }
 

@@ -14,6 +14,7 @@ use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::backup::Location;
+use crate::release::state::ClusterState;
 use crate::release::state::backup::BackupNote;
 use crate::system::process::CommandRunner;
 use crate::system::timestamp::Timestamp;
@@ -27,6 +28,9 @@ mod restic;
 pub(super) const MANIFEST: &str = "manifest.json";
 /// The name of this file ends with the time of a successful `verify`, in seconds since 1970.
 const VERIFIED: &str = "verified-";
+/// The name of this file ends with the uid of mqctl's Secret. Releases in two clusters may have the
+/// same name and namespace, and must not delete each other's backups.
+const ORIGIN: &str = "origin-";
 /// An id is a time in UTC, without the colons that some file systems refuse.
 const ID_FORMAT: &str = "%Y-%m-%dT%H-%M-%SZ";
 /// Bytes. A manifest has about 200 for each queue.
@@ -70,10 +74,23 @@ impl Entry {
         self.files.contains_key(MANIFEST)
     }
 
+    pub(super) fn is_from(&self, target: &Target, state: &ClusterState) -> bool {
+        self.namespace == target.namespace && self.files.contains_key(&origin_file(state))
+    }
+
     pub(super) fn verified(&self) -> Option<Timestamp> {
         let times = self.files.keys().filter_map(|name| name.strip_prefix(VERIFIED)?.parse().ok());
         times.max().map(Timestamp)
     }
+}
+
+/// Without mqctl's Secret, the first volume stands for the installation.
+pub(super) fn origin_file(state: &ClusterState) -> String {
+    let of_volume = state.claims.first().map(|claim| &claim.metadata.uid);
+    format!(
+        "{ORIGIN}{}",
+        state.secret_annotations.uid.as_ref().or(of_volume).map_or("", String::as_str)
+    )
 }
 
 impl Repository {

@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Release;
 use crate::rabbitmq::versions::Series;
+use crate::release::state::ClusterState;
 use crate::system::units::{count, named};
 use crate::system::yaml;
 use crate::text::Text;
@@ -72,6 +73,25 @@ pub(super) fn require_fitting(
     Ok(())
 }
 
+/// Staging, or a rehearsal in another cluster, may write to the same repository.
+pub(super) fn require_own(
+    release: &Release,
+    state: &ClusterState,
+    backup: &Backup,
+) -> Result<(), Failure> {
+    let entry = &backup.entry;
+    if !state.has_existing_data() || entry.is_from(&release.target, state) {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the newest backup comes from another installation, in namespace `{}`",
+        entry.namespace
+    );
+    let restore = backup.note().restore_command(&release.profile.name);
+    Err(refusal(&message).hint(restore.comment("replaces the data with it anyway")))
+}
+
 /// RabbitMQ cannot rename a broker. Under another name it starts empty, beside the data.
 fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Result<(), Failure> {
     let Release { profile, target, names } = release;
@@ -91,6 +111,15 @@ fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Res
         return Err(refusal(&message).hint("use the `chart` and the `values` that the release had"));
     }
 
+    let needed = if parts.len() > 2 { "full" } else { "portable" };
+    if is_builtin
+        && profile.values.get("nodeNames").is_some_and(|given| given != needed && given != "")
+    {
+        return needs_setting(
+            &format!("the data belongs to `{node}`"),
+            format!("values: {{nodeNames: {needed}}}"),
+        );
+    }
     if let Some(namespace) = parts.get(2).filter(|namespace| **namespace != target.namespace) {
         let message =
             format!("the data belongs to `{node}`, so it runs only in namespace `{namespace}`");

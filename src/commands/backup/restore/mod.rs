@@ -112,12 +112,16 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let rendered = render_chart(&context.tools, &context.cache()?, release, &state)?;
     helm::read_template(&rendered)?;
     checks::require_fitting(release, backup, &rendered.stdout)?;
+    if id.is_none() {
+        checks::require_own(release, &state, backup)?;
+    }
     let has_agreed = args.start_links || same.is_some_and(|note| note.starts_links);
     let links = checks::starting_links(context, backup, &rendered.stdout, has_agreed)?;
 
     let note = RestoreNote {
         backup: backup.note(),
         old_objects: interrupted
+            .filter(|it| !it.is_filled)
             .map_or_else(|| rebuild::planner::identities(&state), |it| it.old_objects),
         is_filled: false,
         starts_links: links.is_some(),

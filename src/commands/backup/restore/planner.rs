@@ -105,7 +105,8 @@ impl Restore<'_> {
     }
 
     fn summary(&self) -> String {
-        format!("restore {}: {}", self.backup.entry.id, self.backup.manifest.summary())
+        let Backup { entry, manifest, .. } = &**self.backup;
+        format!("restore {} from `{}`: {}", entry.id, entry.namespace, manifest.summary())
     }
 
     fn result(&self) -> String {
@@ -114,7 +115,7 @@ impl Restore<'_> {
 
     fn warnings(&self) -> Vec<Text> {
         let mut warnings =
-            vec!["messages that were consumed since the backup are delivered again".into()];
+            vec!["messages that were consumed since the backup are delivered again; expired ones are gone".into()];
         if self.sets_password {
             let user = &self.backup.manifest.username;
             warnings.push(text![

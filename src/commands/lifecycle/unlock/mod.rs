@@ -7,12 +7,14 @@ use crate::commands::deploy::steps::repair_record;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::helm::HelmRelease;
+use crate::kube::operation_record::OperationKind;
 use crate::release::discovery;
 use crate::release::helm_records;
 use crate::release::observe::{
     StateQuery, fetch_interrupted_upgrade, fetch_recovery_note, fetch_state, require_permissions,
 };
 use crate::release::permissions::UNLOCK_PERMISSIONS;
+use crate::release::state::Unfinished;
 use crate::system::secret::SecretStore;
 
 mod planner;
@@ -45,6 +47,15 @@ pub(crate) fn run(args: &UnlockArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
     let query = StateQuery::new(&release, &UNLOCK_PERMISSIONS);
     let mut state = fetch_state(&context.tools, &query)?;
+
+    // Only the record tells that a broker is stopped, or that its claim is about to be replaced.
+    if let Some(kind @ (OperationKind::Backup | OperationKind::MoveVolumes)) =
+        state.recorded_operation()
+    {
+        return Err(Unfinished::new(kind, &state, &release.profile.name, release.name())
+            .refusal()
+            .into());
+    }
     require_permissions(&state, &release.target)?;
 
     // If Helm cannot use a record, the commands that clear the release make it worse.

@@ -67,6 +67,7 @@ pub(super) fn kills(release: &mut Release) {
     ledger.write_through("mq-0");
 
     kill_after(world, &CREATE, "broker stopped");
+    world.mqctl(&["unlock", NAME, "--yes"]).expect(78).assert_stderr(&["--abandon"]);
     follow_fix(world, "UNFINISHED");
 
     let mut run = world.start(&CREATE);

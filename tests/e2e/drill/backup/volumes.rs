@@ -24,6 +24,7 @@ fn move_to(release: &mut Release, storage: &Value, kills: &[&str]) {
         world.set_field("/storage", storage.clone());
         for step in kills {
             kill_after(world, &UPGRADE, step);
+            world.mqctl(&["unlock", NAME, "--yes"]).expect(78);
         }
         let upgrade = world.mqctl(&UPGRADE).expect(0);
 
