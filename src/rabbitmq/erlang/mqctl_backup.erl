@@ -155,6 +155,9 @@ await_leaders(#{<<"size">> := Size}) ->
     #{brokers := Brokers, running := Running, queues := Impaired} = mqctl_queues:report(impaired, false),
     length(Running) >= Size orelse mqctl_errors:fail("~b of ~b brokers run", [length(Running), Size]),
 
+    [ replace_stale_member(lookup(Queue), Broker)
+      || #{type := quorum, members := Members, online := Online} = Queue <- Impaired, Broker <- Members -- Online, lists:member(Broker, Running) ],
+
     %% A stream needs its coordinator, which has a member on each broker.
     HasMajority = fun(Members) -> 2 * length(Members -- Running) < length(Members) end,
     Waiting = [ Queue
@@ -168,7 +171,23 @@ await_leaders(#{<<"size">> := Size}) ->
 
 
 %% If a queue is younger than the copies of all its members, they start empty, and none of them calls an election.
-call_election(#{vhost := Vhost, name := Name, online := Online}) ->
-    Resource = rabbit_misc:r(mqctl_text:to_bytes(Vhost), queue, mqctl_text:to_bytes(Name)),
-    [ catch ra:trigger_election({element(1, amqqueue:get_pid(Queue)), Broker})
-      || {ok, Queue} <- [rabbit_amqqueue:lookup(Resource)], Broker <- lists:sublist(Online, 1) ].
+call_election(#{online := Online} = Queue) ->
+    [ catch ra:trigger_election({element(1, amqqueue:get_pid(lookup(Queue))), Broker}) || Broker <- lists:sublist(Online, 1) ].
+
+
+%% A restore leaves out the folder of a queue's deleted predecessor. RabbitMQ 3.10 still has it registered, and starts no member.
+replace_stale_member(Queue, Broker) ->
+    Id = identity(quorum, Queue, Broker),
+    case is_binary(Id) andalso not lists:member(Id, lists:map(fun filename:basename/1, member_folders(Broker))) of
+        true ->
+            %% Its `ra_directory:unregister_name` ignores a member that has not started.
+            #{names := #{directory_rev := Registry}} = ra_system:fetch(quorum_queues),
+            erpc:call(Broker, dets, delete, [Registry, element(1, amqqueue:get_pid(Queue))], 5000),
+            erpc:call(Broker, rabbit_quorum_queue, recover, [amqqueue:get_vhost(Queue), [Queue]], 10000);
+        false ->
+            ok
+    end.
+
+
+lookup(#{vhost := Vhost, name := Name}) ->
+    mqctl_messages:lookup(#{<<"vhost">> => Vhost, <<"name">> => Name}).
