@@ -5,7 +5,7 @@ namespace: rabbitmq      # mqctl creates it if it does not exist
 replicas: 3              # 3 brokers survive the failure of one
 storage:
   size: 1Gi              # volume of each broker; add `class: NAME` for another StorageClass
-values:                  # other values of the chart: mqctl inspect --chart
+values:                  # other values of the chart: mqctl chart values
   # One Erlang scheduler for each broker, which sleeps when it is idle.
   # Remove this line if each broker has its own cores.
   erlangArguments: "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"

@@ -42,8 +42,9 @@ pub fn main() -> std::process::ExitCode {
     text::command_name::set_invoked_name(&std::env::args_os().next().unwrap_or_default());
     let exit_code = match app::parse() {
         Ok(cli) => run(&cli),
-        Err(error) => ui::output::print_usage_error(&error),
+        Err(error) => app::report(&error),
     };
+    ui::output::print_missing_result(exit_code);
     std::process::ExitCode::from(exit_code.code())
 }
 

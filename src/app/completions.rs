@@ -1,16 +1,30 @@
-//! `mqctl completions SHELL`
+//! `mqctl completions SHELL`, and the answers to the script that it prints.
 
-use clap::Args;
-use clap_complete::Shell;
+use std::collections::BTreeSet;
+use std::sync::mpsc;
+use std::time::Duration;
 
-use crate::app;
+use anyhow::{Context as _, Result};
+use clap::{Arg, Args, Command, FromArgMatches as _};
+use clap_complete::env::Shells;
+use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell};
+
+use crate::context::Context;
+use crate::context::globals::Globals;
 use crate::error::exit_code::ExitCode;
+use crate::release::discovery;
 use crate::ui::output;
+use crate::{app, profile};
+
+/// The script sets this variable when it calls mqctl.
+const VARIABLE: &str = "MQCTL_COMPLETE";
+/// A cluster that does not answer must not block the shell.
+const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Print a completion script for a shell
 ///
-/// Save the script where the shell looks for completions. It completes commands, flags and their
-/// values. For zsh, the directory must be in $fpath.
+/// Save the script where the shell looks for completions. It completes commands, flags, profiles,
+/// releases, contexts and brokers. For zsh, the directory must be in $fpath.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -23,13 +37,77 @@ pub struct CompletionsArgs {
     pub shell: Shell,
 }
 
-pub(crate) fn run(args: &CompletionsArgs) -> ExitCode {
-    let parser = app::parser();
-    let name = parser.get_name().to_owned();
-    let mut command = app::complete(parser.bin_name(&name));
+pub(crate) fn run(args: &CompletionsArgs) -> Result<ExitCode> {
+    let name = app::parser().get_name().to_owned();
+    let shells = Shells::builtins();
+    let shell = shells.completer(&args.shell.to_string()).context("unknown shell")?;
 
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut command, name, &mut script);
-    output::print_verbatim(String::from_utf8_lossy(&script).trim_end());
-    ExitCode::Success
+    shell.write_registration(VARIABLE, &name, &name, &name, &mut script)?;
+    output::print_verbatim(String::from_utf8_lossy(&script).trim());
+    Ok(ExitCode::Success)
+}
+
+/// If the script has called mqctl, prints the candidates and ends the process.
+pub(super) fn answer_the_shell() {
+    CompleteEnv::with_factory(|| with_candidates(app::command())).var(VARIABLE).complete();
+}
+
+fn with_candidates(command: Command) -> Command {
+    let add = |argument: Arg| {
+        let source: Source = match (argument.get_id().as_str(), argument.get_long()) {
+            ("name", None) => profiles_and_releases,
+            (_, Some("context")) => {
+                |context, _, offer| context.contexts().into_iter().for_each(offer)
+            }
+            (_, Some("broker")) => brokers,
+            _ => return argument,
+        };
+        argument.add(ArgValueCandidates::new(move || candidates(source)))
+    };
+    command.mut_args(add).mut_subcommands(with_candidates)
+}
+
+/// Gets the NAME that was typed, and offers each candidate as soon as it is known.
+type Source = fn(&Context, Option<&str>, &dyn Fn(String));
+
+fn profiles_and_releases(context: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
+    for entry in profile::list(&context.search_path()) {
+        offer(entry.name);
+    }
+    for workload in discovery::list(context).into_iter().flat_map(|workloads| workloads.all) {
+        offer(workload.release);
+    }
+}
+
+fn brokers(context: &Context, name: Option<&str>, offer: &dyn Fn(String)) {
+    discovery::load(context, name)
+        .into_iter()
+        .flat_map(|release| release.names.pods)
+        .for_each(offer);
+}
+
+fn candidates(source: Source) -> Vec<CompletionCandidate> {
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || {
+        if let Some((context, name)) = typed_so_far() {
+            source(&context, name.as_deref(), &|candidate| drop(sender.send(candidate)));
+        }
+    });
+
+    let found: BTreeSet<String> =
+        std::iter::from_fn(|| receiver.recv_timeout(PATIENCE).ok()).collect();
+    found.into_iter().map(CompletionCandidate::new).collect()
+}
+
+/// The script passes the words of the command line after `--`.
+fn typed_so_far() -> Option<(Context, Option<String>)> {
+    let matches =
+        app::parser().ignore_errors(true).try_get_matches_from(std::env::args_os().skip(2)).ok()?;
+    let globals = Globals::from_arg_matches(&matches).ok()?;
+    let globals = Globals { command: "status".to_owned(), quiet: true, no_input: true, ..globals };
+
+    let name =
+        matches.subcommand().and_then(|(_, own)| own.try_get_one::<String>("name").ok()?.cloned());
+    Some((Context::new(&globals, None).ok()?, name))
 }

@@ -73,7 +73,7 @@ fn print_command_help(words: &[String]) -> Result<ExitCode> {
     if let Err(page) = command().try_get_matches_from(arguments)
         && !page.use_stderr()
     {
-        return Ok(output::print_usage_error(&page));
+        return Ok(output::print_help(&page));
     }
 
     let topic = words.join(" ");

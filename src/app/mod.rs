@@ -23,6 +23,7 @@ use crate::kube::operation_record::OperationKind;
 use crate::text::command_name;
 
 pub use parse::parse;
+pub(crate) use parse::report;
 
 mod completions;
 mod help;
@@ -145,7 +146,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Chart(args) => chart::run(args, context),
         Command::Export(args) => export::run(args, context),
         Command::Explain(args) => explain::run(args, context),
-        Command::Completions(args) => Ok(completions::run(args)),
+        Command::Completions(args) => completions::run(args),
         Command::Help(args) => help::run(args),
         Command::Man(args) => man::run(args, context),
         Command::Version(_) => Ok(version::run(context)),
@@ -158,7 +159,11 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
     Some(match command {
         Command::Install(args) if args.without_chart => OperationKind::InstallWithoutChart,
         Command::Install(_) => OperationKind::Install,
-        Command::Upgrade(args) if args.recreate_statefulset => OperationKind::RecreateStatefulSet,
+        Command::Upgrade(args) | Command::Plan(plan::PlanArgs { upgrade: args, .. })
+            if args.recreate_statefulset =>
+        {
+            OperationKind::RecreateStatefulSet
+        }
         Command::Plan(_) | Command::Upgrade(_) => OperationKind::Upgrade,
         Command::Scale(args) => OperationKind::Scale(args.brokers),
         Command::Backup(args) => args.operation()?,
@@ -217,14 +222,25 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
             ("doctor", "Find the cause of a problem"),
             ("recover", "Repair brokers that do not start, and queues that do not run"),
             ("backup", "Back up and restore the brokers with their messages"),
+            ("force-boot", "Start a broker without waiting for its peers"),
+            ("rebuild", "Start again with empty volumes and the same definitions"),
+            ("unlock", "Clear what an interrupted command has left"),
+            ("bundle", "Save the evidence in a file for others"),
             ("explain", "Explain an error code, or search for a word"),
         ],
     ),
     (
         "More",
         &[
-            ("inspect, profile, chart, migrate, force-boot, rebuild, unlock", ""),
-            ("ctl, export, bundle, completions, man, version, help", ""),
+            ("inspect", "Show each setting of a profile, and where it comes from"),
+            ("profile", "List or check profiles, or print their schema"),
+            ("export", "Print the release for Flux, Argo CD, Helmfile or kubectl"),
+            ("chart", "Export the built-in chart, or show its values"),
+            ("migrate", "Move definitions and messages to a new release"),
+            ("ctl", "Run rabbitmqctl or another tool in a broker"),
+            ("completions", "Print a completion script for a shell"),
+            ("man, help", "Print the manual, or the help for a command"),
+            ("version", "Show the versions of mqctl, helm and kubectl"),
         ],
     ),
 ];

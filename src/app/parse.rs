@@ -2,18 +2,24 @@
 
 use std::env::args_os;
 
-use clap::FromArgMatches as _;
 use clap::error::ErrorKind;
+use clap::{FromArgMatches as _, ValueEnum as _};
 
-use super::{Cli, help, parser};
+use super::{Cli, completions, help, parser};
 use crate::commands::explain::synonyms;
+use crate::error::exit_code::ExitCode;
+use crate::error::{self, Failure};
 use crate::text::command_name;
+use crate::text::mqctl;
+use crate::ui::output::{self, Format};
 
 /// Reads the command line.
 ///
 /// # Errors
 /// A mistake on the command line, or a page of help to be printed.
 pub fn parse() -> Result<Cli, clap::Error> {
+    completions::answer_the_shell();
+
     let mut command = parser();
     let names = command.get_subcommands().map(|command| command.get_name().to_owned());
     command_name::set_commands(names.collect());
@@ -37,4 +43,50 @@ fn reword(error: clap::Error) -> clap::Error {
         _ => None,
     };
     replacement.unwrap_or(error)
+}
+
+/// Prints a page of help, or a mistake in the style of all other errors.
+pub(crate) fn report(error: &clap::Error) -> ExitCode {
+    let text = error.to_string();
+    let Some(text) = text.strip_prefix("error: ") else { return output::print_help(error) };
+    let words: Vec<String> = args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+    output::set_format(requested_format(&words));
+
+    let mut message = Vec::new();
+    let mut hints = Vec::new();
+    for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
+        match line.split_once(": ") {
+            Some(("tip" | "hint", hint)) => hints.push(hint.into()),
+            Some(("Usage", _)) => {}
+            _ if line.starts_with("For more information") => {}
+            _ => message.push(line),
+        }
+    }
+
+    if hints.is_empty() {
+        let program = super::command();
+        let path = words.iter().scan(&program, |command, word| {
+            Some(
+                command
+                    .find_subcommand(word)
+                    .inspect(|inner| *command = inner)
+                    .map(clap::Command::get_name),
+            )
+        });
+        hints.push(mqctl!["help"].offline().args(path.flatten()).into());
+    }
+    output::print_error(
+        &Failure { hints, ..Failure::new(error::ErrorKind::Usage, message.join(" ")) }.into(),
+    )
+}
+
+/// clap stops at the first mistake, which may come before the flag.
+#[expect(clippy::disallowed_methods, reason = "door: no context exists without a command line")]
+fn requested_format(words: &[String]) -> Format {
+    let flag = words.iter().enumerate().find_map(|(index, word)| {
+        let rest = word.strip_prefix("--output").or_else(|| word.strip_prefix("-o"))?;
+        if rest.is_empty() { words.get(index + 1).cloned() } else { Some(rest.replace('=', "")) }
+    });
+    let name = flag.or_else(|| std::env::var("MQCTL_OUTPUT").ok()).unwrap_or_default();
+    Format::from_str(&name, false).unwrap_or(Format::Text)
 }

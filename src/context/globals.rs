@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{FalseyValueParser, OsStringValueParser, TypedValueParser};
-use clap::{Args, ValueEnum};
+use clap::{Arg, Args, ValueEnum};
 
 use crate::system::units;
+use crate::ui::output::Format;
 
 /// The flags of every command.
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
@@ -17,6 +18,8 @@ pub struct Globals {
     pub command: String,
 
     /// Read this profile file (default: search for NAME.yaml)
+    ///
+    /// `install`, `plan` and `upgrade` also take it as -f.
     #[arg(
         long,
         global = true,
@@ -77,18 +80,18 @@ pub struct Globals {
     )]
     pub backup_dir: Option<PathBuf>,
 
-    /// Print the result as text or as JSON
+    /// Print the result as text, JSON or YAML
     #[arg(
         short,
         long,
         global = true,
         value_enum,
-        default_value_t = Output::Text,
+        default_value_t = Format::Text,
         env = "MQCTL_OUTPUT",
         hide_env_values = true,
         help_heading = "Output"
     )]
-    pub output: Output,
+    pub output: Format,
 
     /// Show the plan without changing anything
     #[arg(
@@ -100,6 +103,10 @@ pub struct Globals {
         help_heading = "Confirmation"
     )]
     pub dry_run: bool,
+
+    /// Show all steps of a plan, and the changed fields of each object
+    #[arg(long, global = true, env = "MQCTL_DIFF", hide_env_values = true, value_parser = switch(), help_heading = "Output")]
+    pub diff: bool,
 
     /// Skip the confirmation, except for steps that can lose data
     #[arg(
@@ -204,13 +211,6 @@ pub struct Globals {
     pub color: Color,
 }
 
-/// The format of the result.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Output {
-    Text,
-    Json,
-}
-
 /// When to use colors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Color {
@@ -232,6 +232,11 @@ impl Globals {
         }
         self
     }
+}
+
+/// `--profile` with `-f`, for the commands that apply a file as `kubectl apply -f` does.
+pub(crate) fn profile_as_file(flag: Arg) -> Arg {
+    if flag.get_id() == "profile" { flag.short('f') } else { flag }
 }
 
 /// Parses a time limit. An empty text is zero, which [`Globals::without_empty`] removes.

@@ -22,7 +22,7 @@ use crate::system::{input_file, machine};
 use crate::ui::prompt::{self, Interactivity};
 use crate::ui::screen::Stream;
 use crate::ui::{output, spinner};
-use globals::{Color, Globals, Output};
+use globals::{Color, Globals};
 
 pub(crate) mod globals;
 mod load;
@@ -53,6 +53,7 @@ impl Context {
             Color::Never => anstream::ColorChoice::Never.write_global(),
         }
         let is_pipeline = variable("CI").is_some();
+        output::set_format(globals.output);
         output::set_quiet(globals.quiet);
         spinner::set_enabled(!globals.quiet && !is_pipeline && can_redraw(Stream::Stderr));
 
@@ -141,7 +142,7 @@ impl Context {
     }
 
     pub(crate) fn json(&self) -> bool {
-        self.globals.output == Output::Json
+        self.globals.output != output::Format::Text
     }
 
     /// Checks that kubectl, Helm and a kubeconfig are available. The error names what is missing.

@@ -16,7 +16,7 @@ use crate::ui::page::Page;
 pub use crate::release::health::ExpectedHealth;
 pub use lease::{AdditionalLease, LeaseRequest};
 pub use local::LocalChange;
-pub use notes::PlanNotes;
+pub use notes::{Overview, PlanNotes};
 pub(crate) use step::{Action, StepId, Task};
 pub use step::{Condition, Impact, Step};
 

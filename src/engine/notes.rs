@@ -6,10 +6,11 @@ use crate::release::lint::{self, LintWarning};
 use crate::ui::page::Page;
 
 /// The explanations, differences and lint warnings of a plan.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub struct PlanNotes {
     /// What changes in a running release and what that costs, in one sentence.
     pub summary: Option<String>,
+    pub overview: Option<Overview>,
     /// Pairs of a label and a text: the reason, the costs, the effect on clients, and how to go
     /// back.
     pub explanations: Vec<(&'static str, String)>,
@@ -22,6 +23,14 @@ pub struct PlanNotes {
     pub forecast: Vec<LintWarning>,
     /// The messages that the plan destroys. They are printed last, right before the prompt.
     pub lost_messages: Option<LostMessages>,
+}
+
+/// The change in the words of the profile. The page has it instead of the steps.
+#[derive(Clone, Debug)]
+pub struct Overview {
+    /// For the first line.
+    pub summary: String,
+    pub page: Page,
 }
 
 impl PlanNotes {

@@ -3,8 +3,9 @@
 
 use serde_json::{Value, json};
 
-use super::{Impact, Plan, Step};
+use super::{Impact, Overview, Plan, Step};
 use crate::release::{drift, lint};
+use crate::system::units::count;
 use crate::text::{Style, Text, text};
 use crate::ui::page::{Page, Table};
 
@@ -15,6 +16,10 @@ const TITLE_COLUMN: usize = 15;
 
 impl Plan {
     pub fn page(&self) -> Page {
+        if let Some(overview) = &self.notes.overview {
+            return self.overview_page(overview);
+        }
+
         let mut page = Page::new();
         let headline = format!("{}     ", self.target.headline());
 
@@ -36,6 +41,38 @@ impl Plan {
             }
         }
 
+        page.append(self.notes.page());
+        page.append(self.warnings_page());
+        page
+    }
+
+    /// Leaves out the steps, except for what the consent must cover.
+    fn overview_page(&self, overview: &Overview) -> Page {
+        let mut page = Page::from(format!("{}     {}", self.target.headline(), overview.summary));
+        page.blank();
+        page.append(overview.page.clone());
+
+        page.lines(
+            self.notes
+                .fixed_by_steps
+                .iter()
+                .map(|difference| text!["  reverts: ", &difference.message]),
+        );
+        for step in &self.steps {
+            if step.impact == Impact::Destructive {
+                page.line(text!["  ", impact_of(step), "   ", &step.title, ": ", &step.detail]);
+                page.lines(step.notes.iter().map(|note| text!["    ", note]));
+            }
+            page.lines(step.consent_lines().map(|line| text!["  ", line]));
+        }
+        page.blank();
+
+        for diff in self.diffs() {
+            page.append(diff.clone());
+        }
+        let [steps, objects] =
+            [count(self.steps.len(), "step"), count(self.changes.len(), "changed object")];
+        page.line(format!("--diff shows the {steps} and {objects}"));
         page.append(self.notes.page());
         page.append(self.warnings_page());
         page

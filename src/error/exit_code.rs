@@ -16,7 +16,7 @@ pub enum ExitCode {
     PermissionDenied,
     Mismatch,
     Interrupted,
-    /// The exit code of the command that `connect --exec` or `ctl` has run.
+    /// The exit code of the command that `connect -- COMMAND` or `ctl` has run.
     OfCommand(u8),
 }
 

@@ -6,6 +6,7 @@
 
 pub use crate::system::yaml::{Diagnostic, Position};
 pub use errors::InvalidProfile;
+pub(crate) use file::layers::Layers;
 pub(crate) use file::load::read_document;
 pub use file::load::{LoadError, decode, load, load_with};
 pub use file::record::ProfileText;

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::errors::Diagnostics;
+use super::file::layers::{EXTENDS, Layers};
 use super::validate::placeholders;
 use super::validate::raw::RawProfile;
 use super::{ChartLookupFn, InvalidProfile, LoadError, Profile, ProfileText, validate};
@@ -36,6 +37,13 @@ pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<P
         return Err(InvalidProfile::new(path, yaml_mistakes).into());
     };
 
+    if document.value.get(EXTENDS).is_some() {
+        if !yaml_mistakes.is_empty() {
+            return Err(InvalidProfile::new(path, yaml_mistakes).into());
+        }
+        return read_merged(&Layers::read(path, document)?, path, lookup);
+    }
+
     let mut errors = Diagnostics::new(&document, text, yaml_mistakes);
     let file = RawProfile::read(&document, path, &mut errors);
     let profile = validate::check(&file, path, lookup, &mut errors);
@@ -53,6 +61,19 @@ pub fn read_with(text: &str, path: &Path, lookup: ChartLookupFn<'_>) -> Result<P
             Err(InvalidProfile { warnings, ..InvalidProfile::new(path, errors.into_list()) }.into())
         }
     }
+}
+
+/// The text of the profile is the merged one, so that its record in the cluster needs no base.
+fn read_merged(
+    layers: &Layers,
+    path: &Path,
+    lookup: ChartLookupFn<'_>,
+) -> Result<Profile, LoadError> {
+    let mut profile = read_with(&yaml::block(&layers.merged(), 0), path, lookup);
+    if let Err(LoadError::Invalid(error)) = &mut profile {
+        layers.relocate(&mut error.mistakes);
+    }
+    profile
 }
 
 /// Reads only the `users` of a profile that mqctl has applied. It needs neither the chart nor the

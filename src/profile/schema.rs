@@ -40,6 +40,10 @@ pub fn schema() -> Value {
     add_rules(&mut schema["properties"]["chart"], chart_rules());
     add_rules(&mut schema["properties"]["tls"], tls_rules());
     add_rules(&mut schema["properties"]["expose"], expose_rules());
+
+    // The base may have the required fields.
+    let required = schema.as_object_mut().and_then(|keywords| keywords.remove("required"));
+    schema["anyOf"] = json!([{"required": required}, {"required": ["extends"]}]);
     schema
 }
 

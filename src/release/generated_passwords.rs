@@ -11,6 +11,7 @@ use anyhow::Result;
 use super::state::ClusterState;
 use crate::profile::Profile;
 use crate::system::secret::Secret;
+use crate::system::secret::SecretKind;
 use crate::system::secret::references::SecretValues;
 use crate::system::secrets_file;
 
@@ -46,8 +47,14 @@ impl GeneratedPasswords {
         passwords.all = state.user_passwords.clone().unwrap_or_default();
         if profile.has_secrets_file() {
             let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
-            passwords.in_file = secrets_file::read_file(&file)?.users;
-            passwords.file = Some(secrets_file::real_path(&file)?);
+            let stored = secrets_file::read_file(&file)?;
+
+            // A fresh checkout of a pipeline gets no secret.
+            let is_in_use = SecretKind::BOTH.iter().any(|kind| stored.get(*kind).is_some());
+            if is_in_use || state.stateful_set.is_none() {
+                passwords.file = Some(secrets_file::real_path(&file)?);
+            }
+            passwords.in_file = stored.users;
         }
 
         for user in profile.users.iter().filter(|user| user.is_generated()) {

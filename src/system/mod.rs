@@ -14,6 +14,7 @@ pub(crate) mod pattern;
 pub mod process;
 pub mod secret;
 pub mod secrets_file;
+pub(crate) mod sops;
 pub mod timestamp;
 pub mod units;
 pub mod yaml;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, ensure};
 use serde_json::Value;
+use wildmatch::WildMatch;
 use zeroize::Zeroizing;
 
 use super::atomic_file::{self, Readers};
@@ -13,7 +14,7 @@ use super::input_file::{self, Kind};
 use super::secret::placeholder::source_instead;
 use super::secret::references::{SecretValues, credential_named, is_reference, reference};
 use super::secret::{Secret, SecretKind, SecretStore};
-use super::{digest, git, yaml};
+use super::{digest, git, sops, yaml};
 use crate::error::{ErrorKind, Failure};
 use crate::text::Command;
 use crate::text::printable::one_line;
@@ -32,6 +33,19 @@ const HEAD: &str = "# Erlang cookie and password: keep this file, keep it secret
 /// Returns the path of the secrets file: `NAME.secrets.yaml` in the folder of the profile.
 pub fn secrets_file_path(profile: &Path, name: &str) -> PathBuf {
     profile.with_file_name(format!("{name}.secrets.yaml"))
+}
+
+/// The existing files with secrets of this profile: its own, the authority's, and their old copies.
+#[expect(clippy::disallowed_methods, reason = "door: lists the secrets files")]
+pub(crate) fn all_of(profile: &Path, name: &str) -> Vec<PathBuf> {
+    let own = ["{}", "{}.ca", "old-????????????.{}"]
+        .map(|form| WildMatch::new(&format!("{}.secrets.yaml", form.replace("{}", name))));
+    let entries = fs_err::read_dir(profile.with_file_name(".")).into_iter().flatten().flatten();
+
+    let mut names: Vec<_> = entries.map(|entry| entry.file_name()).collect();
+    names.retain(|file| own.iter().any(|pattern| pattern.matches(&file.to_string_lossy())));
+    names.sort();
+    names.iter().map(|file| profile.with_file_name(file)).collect()
 }
 
 /// Returns the file that receives the secrets: this one, or the one behind a link.
@@ -76,7 +90,7 @@ pub fn read_file(path: &Path) -> Result<SecretStore> {
     })
 }
 
-/// Reads a file with secrets, if it exists.
+/// Reads a file with secrets, if it exists. SOPS may have encrypted it.
 ///
 /// # Errors
 /// Other users can read the file, or this user cannot.
@@ -87,6 +101,9 @@ pub(crate) fn read_private(path: &Path) -> Result<Option<Zeroizing<String>>> {
         metadata => metadata?,
     };
 
+    if sops::is_encrypted(path) {
+        return sops::decrypt(path).map(Some);
+    }
     if metadata.is_file() && metadata.permissions().mode() & 0o077 != 0 {
         let message = format!("`{}` is readable by other users", path.display());
         return Err(Failure::new(ErrorKind::InvalidProfile, message)
@@ -101,6 +118,14 @@ pub(crate) fn read_private(path: &Path) -> Result<Option<Zeroizing<String>>> {
 pub(crate) fn create_private(path: &Path, text: &str) -> Result<()> {
     if read_private(path)?.is_some() {
         return Ok(());
+    }
+    write_private(path, text)
+}
+
+/// An encrypted file stays encrypted, and may stay in Git.
+fn write_private(path: &Path, text: &str) -> Result<()> {
+    if sops::is_encrypted(path) {
+        return atomic_file::write(path, &sops::with_content(path, text)?, Readers::OwnerOnly);
     }
     ignore_in_git(&real_path(path)?)?;
     atomic_file::write(path, text, Readers::OwnerOnly)
@@ -255,11 +280,10 @@ pub fn back_up(path: &Path, copy: &Path) -> Result<()> {
 
 /// Writes these secrets to the file, and keeps all other lines.
 pub fn write_secrets(path: &Path, secrets: &SecretStore, kinds: &[SecretKind]) -> Result<()> {
-    ignore_in_git(&real_path(path)?)?;
-
     // A file that exists must be readable: without its content, the other secret would be lost.
     let old = match input_file::read_text(path, Kind::Secrets) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Zeroizing::default(),
+        Ok(_) if sops::is_encrypted(path) => sops::decrypt(path)?,
         text => text.map_err(|error| input_file::named(path, &error))?,
     };
 
@@ -282,7 +306,7 @@ pub fn write_secrets(path: &Path, secrets: &SecretStore, kinds: &[SecretKind]) -
     }
 
     parse_file(&new).map_err(|reason| cannot_change(path, &reason))?;
-    atomic_file::write(path, &new, Readers::OwnerOnly)
+    write_private(path, &new)
 }
 
 /// Adds these secret values to the file, and keeps its other values and lines.
@@ -304,7 +328,6 @@ fn write_block(
 ) -> Result<()> {
     let parse =
         |text: &str| parse_file(text).map(select).map_err(|reason| cannot_change(path, &reason));
-    ignore_in_git(&real_path(path)?)?;
     let old = read_private(path)?.unwrap_or_else(|| Zeroizing::new(HEAD.to_owned()));
 
     let mut all = values.clone();
@@ -330,7 +353,7 @@ fn write_block(
     if parse(&new)? != all {
         return Err(cannot_change(path, "a value would not read back unchanged"));
     }
-    atomic_file::write(path, &new, Readers::OwnerOnly)
+    write_private(path, &new)
 }
 
 /// `reason` must not contain a secret. The errors of `parse_file` never do.

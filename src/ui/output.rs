@@ -6,9 +6,11 @@
 
 use std::io::Write;
 use std::panic::Location;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde_json::Value;
+use clap::ValueEnum;
+use serde_json::{Value, json};
 
 use super::page::Page;
 use super::screen::Stream;
@@ -19,6 +21,22 @@ use crate::text::printable::printable;
 use crate::text::{Command, Style, Text, mqctl};
 
 static QUIET: AtomicBool = AtomicBool::new(false);
+static FORMAT: OnceLock<Format> = OnceLock::new();
+static HAS_RESULT: AtomicBool = AtomicBool::new(false);
+/// The first error of this run, as JSON. Later ones come from cleaning up.
+static FIRST_ERROR: OnceLock<Value> = OnceLock::new();
+
+/// The format of the result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    Text,
+    Json,
+    Yaml,
+}
+
+pub(crate) fn set_format(format: Format) {
+    FORMAT.get_or_init(|| format);
+}
 
 /// Sets the `-q` flag, with which mqctl prints only errors and results.
 pub(crate) fn set_quiet(quiet: bool) {
@@ -44,15 +62,28 @@ pub(crate) fn try_print_result(page: impl Into<Page>) -> bool {
     write_line(Stream::Stdout, &Stream::Stdout.format(&page.into()))
 }
 
-/// Prints the result as JSON to stdout. Returns false if the reader has closed the pipe.
+/// Prints the result as JSON or YAML to stdout. The keys are sorted, so that users can compare two
+/// runs. Returns false if the reader has closed the pipe.
 pub(crate) fn print_json(value: &Value) -> bool {
-    print_verbatim(&to_json_text(value))
+    if FORMAT.get() == Some(&Format::Yaml) {
+        let document = serde_yaml::to_string(value).unwrap_or_default();
+        return print_verbatim(&format!(
+            "---\n{}",
+            document.strip_suffix('\n').unwrap_or(&document)
+        ));
+    }
+    print_verbatim(&format!("{value:#}"))
 }
 
-/// Formats JSON with line breaks and sorted keys, so that users can read it and compare the output
-/// of two runs.
-pub(crate) fn to_json_text(value: &Value) -> String {
-    serde_json::to_string_pretty(value).unwrap_or_default()
+/// Prints the error for scripts, if the command has ended without another result.
+pub(crate) fn print_missing_result(exit_code: ExitCode) {
+    if let Some(mut error) = FIRST_ERROR.get().cloned()
+        && FORMAT.get().is_some_and(|format| *format != Format::Text)
+        && !HAS_RESULT.load(Ordering::SeqCst)
+    {
+        error["exitCode"] = exit_code.code().into();
+        print_json(&error);
+    }
 }
 
 /// Prints a fixed text, such as an explanation, with its paragraphs fitted to the terminal.
@@ -115,12 +146,21 @@ pub(crate) fn print_trace(text: &str) {
 
 /// Prints an error and returns the exit code of the process.
 pub(crate) fn print_error(error: &anyhow::Error) -> ExitCode {
+    FIRST_ERROR.get_or_init(|| {
+        json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "Error",
+            "code": error::error_code_of(error),
+            "message": format!("{error:#}"),
+            "hints": error::failure_of(error).map_or(&[][..], |failure| &failure.hints),
+        })
+    });
     print_status_always(error_page(error));
     error::kind_of(error).exit_code()
 }
 
-/// Prints a usage error or a help page of clap, and returns the exit code.
-pub(crate) fn print_usage_error(error: &clap::Error) -> ExitCode {
+/// Prints a help page of clap, and returns the exit code.
+pub(crate) fn print_help(error: &clap::Error) -> ExitCode {
     error.print().ok();
     if error.use_stderr() { ExitCode::Usage } else { ExitCode::Success }
 }
@@ -189,6 +229,7 @@ fn message_page(style: Style, label: &str, error: &anyhow::Error) -> Page {
 
 fn write_line(stream: Stream, text: &str) -> bool {
     let _no_spinner = spinner::erase();
+    HAS_RESULT.fetch_or(matches!(stream, Stream::Stdout), Ordering::SeqCst);
     match stream {
         Stream::Stdout => writeln!(std::io::stdout(), "{text}").is_ok(),
         Stream::Stderr => writeln!(std::io::stderr(), "{text}").is_ok(),
@@ -199,7 +240,7 @@ fn write_line(stream: Stream, text: &str) -> bool {
 pub(crate) fn format_bytes(count: u64) -> String {
     const GI: u64 = 1 << 30;
     if count >= GI {
-        let tenths = count * 10 / GI;
+        let tenths = count.saturating_mul(10) / GI;
         return format!("{}.{}Gi", tenths / 10, tenths % 10);
     }
     if (1..1 << 20).contains(&count) {

@@ -46,7 +46,7 @@ fn call_function(
         "mqctl_clients:list" | "mqctl_repair:repair" => json!([]),
         "mqctl_move:move" => json!({"moved": input["limit"]}),
         "mqctl_users:write" => json!({"problem": null}),
-        "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),
+        "mqctl_backup:count" | "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),
 
         "mqctl_traffic:sample" => cluster.json(&format!("traffic.{pod}")).unwrap_or_else(
             || json!({"members": [format!("rabbit@{pod}")], "hasStatistics": true}),

@@ -15,6 +15,8 @@ const READING_VERBS: [&str; 9] =
 /// Functions in a broker that change nothing. Any other counts as a change.
 const READING_FUNCTIONS: &[&str] = &[
     "mqctl_traffic:sample",
+    "mqctl_backup:describe",
+    "mqctl_backup:count",
     "mqctl_status:read",
     "mqctl_queues:list",
     "mqctl_clients:list",

@@ -82,6 +82,10 @@ fn get(cluster: &Cluster, call: &Call, words: &[&str]) -> Reply {
 
 /// Objects of tests have no labels, so their names tell the two releases of a migration apart.
 fn is_selected(call: &Call, file: &str) -> bool {
+    if call.fits("*mqctl/old-volume-of=*") {
+        return file.contains("-old-");
+    }
+
     let is_of_new_release = file.contains("prodmq-next");
     if call.fits("*=prodmq-next *") {
         is_of_new_release

@@ -1,6 +1,6 @@
 """Sends and receives a message over TLS with each protocol in the arguments. Every client trusts only ./root.crt.
 
-mqctl connect NAME --exec -- python3 clients.py amqp mqtt ...
+mqctl connect NAME -- python3 clients.py amqp mqtt ...
 """
 
 import asyncio

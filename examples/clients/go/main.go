@@ -1,6 +1,6 @@
 // Publishes one message and receives it.
 //
-//	mqctl connect prodmq --exec -- go run .
+//	mqctl connect prodmq -- go run .
 package main
 
 import (

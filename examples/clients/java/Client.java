@@ -1,7 +1,7 @@
 // Publishes one message and receives it.
 //
 //   mvn dependency:copy-dependencies
-//   mqctl connect prodmq --exec -- java -cp 'target/dependency/*' Client.java
+//   mqctl connect prodmq -- java -cp 'target/dependency/*' Client.java
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 

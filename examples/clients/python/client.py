@@ -1,7 +1,7 @@
 """Publishes one message and receives it.
 
 pip install -r requirements.txt
-mqctl connect prodmq --exec -- python3 client.py
+mqctl connect prodmq -- python3 client.py
 """
 
 import os

@@ -30,8 +30,8 @@ const MOST_ROWS: usize = 20;
 /// The answer of `mqctl_backup:count`. Its totals are those since the brokers have started.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Census {
-    pub(super) queues: Vec<CountedQueue>,
+pub(crate) struct Census {
+    pub(crate) queues: Vec<CountedQueue>,
     pub(super) delivered_per_second: u64,
     delivered: u64,
     expired: u64,
@@ -41,13 +41,13 @@ pub(super) struct Census {
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct CountedQueue {
+pub(crate) struct CountedQueue {
     #[serde(flatten)]
     pub(super) id: QueueName,
     #[serde(rename = "type")]
-    pub(super) kind: QueueType,
+    pub(crate) kind: QueueType,
     #[serde(default, skip_serializing)]
-    pub(super) members: Vec<String>,
+    pub(crate) members: Vec<String>,
     /// Changes if a quorum queue or a stream is deleted and declared again.
     #[serde(default, skip_serializing)]
     pub(super) identity: String,
@@ -88,6 +88,14 @@ impl Census {
             Ok(Some(answer.is_ok()))
         })?;
         answer.map_err(|reason| anyhow!("`{pod}` cannot count the messages: {reason}"))
+    }
+
+    /// What a restart loses, such as "120 messages in `thumbs`". `None` if it loses nothing.
+    pub(crate) fn fleeting(queues: &[CountedQueue]) -> Option<String> {
+        let fleeting = queues.iter().filter(|queue| queue.lasting() < queue.messages);
+        let messages: u64 = fleeting.clone().map(|queue| queue.messages - queue.lasting()).sum();
+        let names: Vec<String> = fleeting.map(|queue| queue.id.to_string()).collect();
+        (messages > 0).then(|| format!("{} in {}", count(messages, "message"), named(&names)))
     }
 
     pub(super) fn by_name(&self) -> BTreeMap<&QueueName, &CountedQueue> {

@@ -20,7 +20,7 @@ use crate::text::Text;
 use repository::Repository;
 
 mod archive;
-mod counts;
+pub(crate) mod counts;
 mod create;
 mod list;
 mod manifest;

@@ -40,16 +40,15 @@ mod user;
 /// Ctrl-C. The ports stay the same when pods restart. If the usual port of a protocol is in use,
 /// mqctl chooses another one.
 ///
-/// With --exec, the command gets the URLs with the password as `AMQP_URL`, `MQTT_URL`,
+/// A command after `--` gets the URLs with the password as `AMQP_URL`, `MQTT_URL`,
 /// `MANAGEMENT_URL` and so on, and mqctl exits with the exit code of the command. With TLS,
 /// `RABBITMQ_CA_FILE` names a file with the certificate of the authority.
-#[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl connect prodmq --reveal               print URLs with the password
   mqctl connect prodmq --ui                   open the management page
-  mqctl connect prodmq --exec -- ./client     run a client")]
+  mqctl connect prodmq -- ./client            run a client")]
 pub struct ConnectArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
@@ -61,19 +60,15 @@ pub struct ConnectArgs {
     #[arg(long)]
     pub reveal: bool,
     /// Print the password even if stdout is not a terminal
-    #[arg(long, requires = "reveal", conflicts_with = "exec")]
+    #[arg(long, requires = "reveal", conflicts_with = "command")]
     pub force: bool,
     /// Open the management page and copy the password to the clipboard
     #[arg(long)]
     pub ui: bool,
-    /// Run COMMAND with the URLs in its environment
-    #[arg(long, requires = "command", conflicts_with_all = ["reveal", "ui"])]
-    pub exec: bool,
-    /// The command for --exec, with its arguments
+    /// Run this command with the URLs in its environment
     #[arg(
         last = true,
         value_name = "COMMAND",
-        requires = "exec",
         conflicts_with_all = ["reveal", "ui"]
     )]
     pub command: Vec<String>,
@@ -100,7 +95,7 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     let ca_file = if has_tls { authority::save(context, &release, pod)? } else { None };
     let ca_file = ca_file.as_deref();
 
-    let needs_password = args.reveal || args.ui || args.exec;
+    let needs_password = args.reveal || args.ui || !args.command.is_empty();
     let password = match &user {
         _ if !needs_password => None,
         Some(user) => Some(user::fetch_password(context, &release, user)?),
@@ -113,7 +108,7 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     };
     let management = if args.ui { Some(browser::management_endpoint(&endpoints)?) } else { None };
 
-    if !args.exec || context.globals.dry_run {
+    if args.command.is_empty() || context.globals.dry_run {
         let shown = if args.reveal { login } else { login.without_password() };
         if context.json() {
             output::print_json(&to_json(&release, &endpoints, shown, ca_file));
@@ -195,7 +190,7 @@ fn find_password(context: &Context, profile: &Profile, state: ClusterState) -> R
     })
 }
 
-/// Returns the environment variables for `--exec`.
+/// Returns the environment variables for the command.
 fn variables(
     endpoints: &[Endpoint],
     login: Login<'_>,

@@ -67,16 +67,17 @@ impl BackupFolder {
     ///
     /// # Errors
     /// The folder exists but cannot be read.
-    #[expect(clippy::disallowed_methods, reason = "door: lists the backups")]
     pub(crate) fn last(&self) -> Result<Option<Backup>> {
+        Ok(self.all()?.into_iter().max_by_key(|backup| backup.saved_at))
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "door: lists the backups")]
+    pub(crate) fn all(&self) -> Result<Vec<Backup>> {
         let entries = match fs_err::read_dir(&self.path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries?.collect::<Result<Vec<_>, _>>()?,
         };
-        Ok(entries
-            .iter()
-            .filter_map(|entry| self.backup(&entry.path()))
-            .max_by_key(|backup| backup.saved_at))
+        Ok(entries.iter().filter_map(|entry| self.backup(&entry.path())).collect())
     }
 
     /// Reads the age from the name of the file, which survives a copy. `None` if mqctl has not

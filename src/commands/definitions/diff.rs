@@ -40,7 +40,7 @@ pub struct DiffArgs {
     #[arg(value_name = "FILE", conflicts_with = "file")]
     pub second: Option<PathBuf>,
     /// Compare with this file (default: `definitions` of the profile)
-    #[arg(long, value_name = "PATH")]
+    #[arg(short, long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 }
 

@@ -56,9 +56,7 @@ pub struct DefinitionsArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum DefinitionsCommand {
-    #[command(alias = "backup")]
     Export(ExportArgs),
-    #[command(alias = "restore")]
     Import(ImportArgs),
     Diff(DiffArgs),
     Sync(SyncArgs),
@@ -76,7 +74,7 @@ pub struct ExportArgs {
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Write this file (default: a new one in the folder of --backup-dir)
-    #[arg(long, value_name = "PATH")]
+    #[arg(short, long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 }
 
@@ -94,7 +92,7 @@ pub struct ImportArgs {
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Read this file, an export of mqctl or RabbitMQ
-    #[arg(long, value_name = "PATH")]
+    #[arg(short, long, value_name = "PATH")]
     pub file: PathBuf,
 }
 

@@ -11,7 +11,7 @@ use super::change_preview::ChangePreview;
 use super::prerequisites::{self, OperatorArgs};
 use super::release_change::{Operation, OptIns, ReleaseChange};
 use super::steps::{pending_release, read_back, record_profile, scale, secret_values};
-use super::{network_policies, planner, preconditions, scaling, upgrade_path};
+use super::{network_policies, overview, planner, preconditions, scaling, upgrade_path};
 use crate::chart::lookup::LookupPolicy;
 use crate::commands::backup::{move_volumes, schedule};
 use crate::commands::bindings::Bindings;
@@ -20,6 +20,7 @@ use crate::commands::definitions::export_first;
 use crate::commands::definitions::pending::PendingDefinitions;
 use crate::commands::expose::open_users;
 use crate::context::Context;
+use crate::context::globals::profile_as_file;
 use crate::engine::{Impact, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::kube::objects::stateful_set::StatefulSet;
@@ -37,11 +38,12 @@ use crate::release::permissions::{EXPOSE_PERMISSIONS, RECREATE_PERMISSIONS, inst
 use crate::release::preview::require_accepted;
 use crate::release::state::{ClusterState, Existence};
 use crate::release::{chart_match, lint, users};
-use crate::system::git;
 use crate::system::secret::{MIN_SECRET_LENGTH, SecretStore};
 use crate::system::timestamp::Timestamp;
+use crate::system::{git, sops};
 use crate::text::mqctl;
 use crate::ui::output;
+use crate::ui::prompt::Interactivity;
 
 /// The installation of the operator or the end of an interrupted rollout, the repair of Helm's
 /// release record, the adoption of existing objects, and the move to other volumes.
@@ -59,6 +61,7 @@ const MAX_PREREQUISITES: usize = 4;
 ///
 /// Exit code 75 means that a wait timed out, and 78 that the profile does not match the cluster.
 #[derive(Debug, Args)]
+#[command(mut_args = profile_as_file)]
 #[command(after_help = "\
 Examples:
   mqctl install prodmq                         show the plan and ask
@@ -286,6 +289,13 @@ pub(crate) fn plan_change(
         require_permissions_for(plan.ops(), state, target)?;
     }
 
+    let globals = &context.globals;
+    let is_shown = operation.is_none()
+        || globals.dry_run
+        || context.interactivity == Interactivity::Interactive;
+    if is_shown && !context.json() && !globals.diff && globals.verbose == 0 {
+        plan.notes.overview = overview::fetch(context, &change, &plan);
+    }
     Ok(PreparedPlan { plan, found: credentials, is_prerequisite: false, moving: None })
 }
 
@@ -308,7 +318,7 @@ pub(super) fn read_local_credentials(
 
 /// Warns if Git tracks the secrets file. Git runs only if the file is in a repository.
 fn warn_if_tracked(context: &Context, file: &Path) {
-    if git::folders_above(file).is_empty() {
+    if git::folders_above(file).is_empty() || sops::is_encrypted(file) {
         return;
     }
 

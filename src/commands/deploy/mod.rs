@@ -5,6 +5,7 @@ pub(crate) mod install;
 mod network_policies;
 mod notes;
 pub(crate) mod object_changes;
+mod overview;
 pub(crate) mod plan;
 pub mod planner;
 pub(crate) mod preconditions;

@@ -237,13 +237,12 @@ pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
 }
 
 /// Whether nothing has to change: Helm has deployed this chart with these values, an upgrade would
-/// remove no drift, and the secrets file and mqctl's Secret have the credentials.
+/// remove no drift, and mqctl's Secret has the credentials.
 fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
     change.state.release.as_ref().is_some_and(HelmRelease::deployed)
         && change.state.stateful_set.is_some()
         && !change.changes_replicas()
         && change.credentials.to_generate().is_empty()
-        && change.credentials.missing_in_file().is_empty()
         && change.has_complete_secret()
         && store_secret_values(change).is_none()
         && !drift::upgrade_fixes_drift(change.release, change.state)

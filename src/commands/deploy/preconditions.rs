@@ -205,7 +205,7 @@ pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Fai
         return Some(failure);
     }
     let new_chart = if profile.uses_operator() { "operator" } else { "builtin" };
-    let migrate = mqctl!["migrate", profile.name, "--to-chart", new_chart];
+    let migrate = mqctl!["migrate", profile.name, "--chart", new_chart];
     Some(failure.hint(migrate.comment("after that, to change the chart")))
 }
 

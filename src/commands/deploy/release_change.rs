@@ -71,6 +71,8 @@ pub struct OptIns<'a> {
     pub without_chart: bool,
     /// Enable the feature flags that a version step needs. This also allows intermediate versions.
     pub feature_flags: bool,
+    /// Also enable the other stable feature flags at the end.
+    pub all_feature_flags: bool,
     /// Give each quorum queue and stream a member on each broker, even if the number of brokers
     /// stays.
     pub scale: bool,
@@ -106,7 +108,7 @@ impl Operation {
     /// An upgrade if the release exists, and an installation otherwise.
     pub(super) fn for_state(state: &ClusterState, opt_ins: OptIns<'_>) -> Self {
         if state.release.is_some() {
-            Self::Upgrade { enable_feature_flags: opt_ins.feature_flags }
+            Self::Upgrade { enable_feature_flags: opt_ins.all_feature_flags }
         } else {
             Self::Install
         }

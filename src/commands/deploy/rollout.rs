@@ -88,13 +88,15 @@ pub(super) fn summarize(change: &ReleaseChange<'_>) -> String {
     format!("{}, {duration}", count(restarting.len(), "restart"))
 }
 
+pub(super) fn stops_brokers(change: &ReleaseChange<'_>) -> bool {
+    !restarting(change).is_empty() || !reconfigure::outdated_pods(change, true).is_empty()
+}
+
 /// The warning for a change that gives streams new leaders, by a restart or by other members.
 pub(super) fn stream_warning(change: &ReleaseChange<'_>) -> Option<Text> {
     let running = change.statuses().count();
-    let restarts =
-        !restarting(change).is_empty() || !reconfigure::outdated_pods(change, true).is_empty();
     let scales = change.opt_ins.scale || running != change.release.names.pods.len();
-    if !(scales || (restarts && running > 1)) {
+    if !(scales || (stops_brokers(change) && running > 1)) {
         return None;
     }
 

@@ -9,6 +9,7 @@ use super::upgrade_path;
 use crate::chart::lookup::LookupPolicy;
 use crate::commands::profile::edit;
 use crate::context::Context;
+use crate::context::globals::profile_as_file;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{self, Profile};
@@ -32,6 +33,7 @@ use crate::text::Text;
 /// minor version of RabbitMQ.
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 #[derive(Debug, Args)]
+#[command(mut_args = profile_as_file)]
 #[command(after_help = "\
 Examples:
   mqctl upgrade prodmq               show the plan and ask
@@ -58,9 +60,8 @@ pub struct UpgradeArgs {
     pub via: Vec<String>,
     /// Recreate the StatefulSet to change immutable fields; pods keep running
     ///
-    /// This can change the pod management policy and enlarge the volumes, if their StorageClass
-    /// allows it. At a terminal, the plan contains this step without the flag, unless you pass
-    /// --yes.
+    /// This can change the pod management policy. At a terminal, the plan contains this step
+    /// without the flag, unless you pass --yes.
     #[arg(long)]
     pub recreate_statefulset: bool,
     /// Adopt existing objects that Helm does not manage yet
@@ -83,29 +84,39 @@ pub struct UpgradeArgs {
 }
 
 pub(crate) fn run(args: &UpgradeArgs, context: &Context) -> Result<ExitCode> {
-    let name = args.name.as_deref();
     let operation = Operation::Upgrade { enable_feature_flags: args.enable_feature_flags };
+    install::run_with_prerequisites(context, || prepare(args, Some(operation), context))
+}
+
+/// `mqctl plan` passes no `operation`.
+pub(super) fn prepare(
+    args: &UpgradeArgs,
+    operation: Option<Operation>,
+    context: &Context,
+) -> Result<PreparedPlan> {
+    let name = args.name.as_deref();
     let opt_ins = OptIns {
         repair_record: context.allows(args.repair_record),
         recreate: context.allows(args.recreate_statefulset),
         adopt: context.allows(args.adopt_objects),
         feature_flags: context.allows(args.enable_feature_flags || args.to.is_some()),
+        all_feature_flags: args.enable_feature_flags,
         prune: args.prune,
         intermediate_tags: &args.via,
         ..OptIns::default()
     };
 
-    install::run_with_prerequisites(context, || match &args.to {
+    match &args.to {
         Some(version) => prepare_version(name, version, operation, opt_ins, context),
-        None => install::prepare(name, Some(operation), opt_ins, context),
-    })
+        None => install::prepare(name, operation, opt_ins, context),
+    }
 }
 
 /// Plans the upgrade as if the profile had this version, and adds the step that writes it there.
 fn prepare_version(
     name: Option<&str>,
     version: &str,
-    operation: Operation,
+    operation: Option<Operation>,
     opt_ins: OptIns<'_>,
     context: &Context,
 ) -> Result<PreparedPlan> {
@@ -117,7 +128,7 @@ fn prepare_version(
     let profile_text = set_tag(context, &mut release.profile, &tag)?;
 
     let local = install::read_local_credentials(context, &release.profile)?;
-    let mut prepared = install::prepare_for(context, &release, local, Some(operation), opt_ins)?;
+    let mut prepared = install::prepare_for(context, &release, local, operation, opt_ins)?;
     if !prepared.is_prerequisite
         && let Some(text) = profile_text
     {

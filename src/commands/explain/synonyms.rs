@@ -66,7 +66,7 @@ const SYNONYMS: &[Synonyms] = &[
     },
     Synonyms {
         words: "shell exec run",
-        command: "connect NAME --exec -- sh",
+        command: "connect NAME -- sh",
         effect: "starts a local shell with AMQP_URL",
     },
     Synonyms {
@@ -132,7 +132,7 @@ const SYNONYMS: &[Synonyms] = &[
     },
     Synonyms {
         words: "render template gitops",
-        command: "export manifests NAME",
+        command: "export NAME manifests",
         effect: "prints the objects; also for Flux and Argo CD",
     },
 ];

@@ -12,7 +12,7 @@ use crate::error::exit_code::ExitCode;
 use crate::ui::output;
 use crate::ui::page::Page;
 
-/// Export the built-in chart
+/// Export the built-in chart, or show its values
 #[derive(Debug, Args)]
 pub struct ChartArgs {
     #[command(subcommand)]
@@ -22,6 +22,11 @@ pub struct ChartArgs {
 #[derive(Debug, Subcommand)]
 pub enum ChartCommand {
     Export(ExportArgs),
+    /// Show version, digest and default values of the built-in chart
+    #[command(after_help = "\
+Example:
+  mqctl chart values     show what `values:` of a profile can contain")]
+    Values,
 }
 
 /// Write the built-in chart to a directory
@@ -42,7 +47,10 @@ pub struct ExportArgs {
 }
 
 pub(crate) fn run(args: &ChartArgs, context: &Context) -> Result<ExitCode> {
-    let ChartCommand::Export(args) = &args.command;
+    let ChartCommand::Export(args) = &args.command else {
+        show_values(context);
+        return Ok(ExitCode::Success);
+    };
     let chart = if args.operator { EmbeddedChart::Operator } else { EmbeddedChart::Builtin };
 
     chart::require_empty(&args.folder)?;
@@ -78,4 +86,21 @@ fn page(chart: EmbeddedChart, folder: &Path, written: bool) -> Page {
     ));
     page.line("to use it, set `chart.ref` to this folder, relative to the profile");
     page
+}
+
+fn show_values(context: &Context) {
+    let values = chart::builtin_values();
+    if context.json() {
+        output::print_json(&json!({
+            "apiVersion": "mqctl/v1",
+            "kind": "ChartValues",
+            "chart": chart::in_json(&chart::ChartRef::Builtin, EmbeddedChart::Builtin),
+            "valuesYaml": values,
+        }));
+        return;
+    }
+
+    let version = BUILTIN_VERSION;
+    let digest = EmbeddedChart::Builtin.digest();
+    output::print_verbatim(&format!("# builtin {version}, digest {digest}\n{}", values.trim_end()));
 }

@@ -1,4 +1,4 @@
-//! `mqctl export FORMAT NAME`: prints the release for another tool.
+//! `mqctl export NAME FORMAT`: prints the release for another tool.
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
@@ -40,16 +40,16 @@ mod source;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl export manifests prodmq > prodmq.yaml     for kubectl apply
-  mqctl export values prodmq > values.yaml        for helm upgrade --install
-  mqctl export flux prodmq --helm-repository oci://registry.example/charts")]
+  mqctl export prodmq manifests > prodmq.yaml     for kubectl apply
+  mqctl export prodmq values > values.yaml        for helm upgrade --install
+  mqctl export prodmq flux --helm-repository oci://registry.example/charts")]
 pub struct ExportArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: String,
     /// What to print
     #[arg(value_enum)]
     pub format: ExportFormat,
-    /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
-    pub name: Option<String>,
     /// Take the chart from this repository, oci://… or https://…
     ///
     /// The default is the repository in `chart.ref`. `mqctl chart export` writes the built-in
@@ -102,7 +102,7 @@ struct Export<'a> {
 }
 
 pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
-    let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::Always)?;
+    let release = context.load_with_policy(Some(&args.name), LookupPolicy::Always)?;
     context.tools.require_installed(&Program::Helm)?;
     rendering::require_secret_references(&release.profile)?;
     let destination = Destination::find(context, args, &release.profile)?;

@@ -51,7 +51,7 @@ pub(super) fn require_secret_references(profile: &Profile) -> Result<(), Failure
         );
         let name_values = "under `chart.custom.keys`, name its values for an existing Secret: \
                            `passwordSecret` and `cookieSecret`";
-        let migrate = mqctl!["migrate", profile.name, "--to-chart", "builtin"]
+        let migrate = mqctl!["migrate", profile.name, "--chart", "builtin"]
             .comment("if the chart has no such values");
         return Err(Failure::new(ErrorKind::InvalidProfile, text).hint(name_values).hint(migrate));
     }

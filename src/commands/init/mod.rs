@@ -38,7 +38,8 @@ pub mod take_over;
 /// default namespace is rabbitmq.
 ///
 /// mqctl shows the difference before it replaces an existing profile. With --yes or without a
-/// terminal, it exits with 64 unless you pass --force. Existing secrets are kept.
+/// terminal, it exits with 64 unless you pass --replace. Existing secrets are kept. With --context,
+/// the profile works only in that kube context.
 ///
 /// If a release NAME exists, mqctl takes it over. Without --namespace, it searches all namespaces.
 /// If mqctl has installed the release, it restores the profile from its record in the cluster.
@@ -80,9 +81,6 @@ pub struct InitArgs {
     /// Set the name of the first RabbitMQ user (default: user)
     #[arg(long, value_name = "USER", help_heading = "Profile")]
     pub username: Option<String>,
-    /// Restrict the profile to this kube context (default: any)
-    #[arg(long, value_name = "CONTEXT", help_heading = "Profile")]
-    pub kube_context: Option<String>,
     /// Create the profile from this release (default: NAME, if it exists)
     #[arg(
         long,
@@ -109,7 +107,7 @@ pub struct InitArgs {
     pub files_only: bool,
     /// Replace an existing profile that differs
     #[arg(long)]
-    pub force: bool,
+    pub replace: bool,
 }
 
 impl InitArgs {
@@ -191,7 +189,7 @@ pub(super) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<File
 }
 
 fn may_replace(args: &InitArgs, context: &Context) -> bool {
-    context.may_ask() || args.force || context.globals.dry_run
+    context.may_ask() || args.replace || context.globals.dry_run
 }
 
 /// The path of the new profile. The profile's name is also the release name, so it must be valid as
@@ -238,7 +236,7 @@ fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result
     let mut answers = InitAnswers::default();
     for (field, value) in [
         (InitField::Namespace, &context.globals.namespace),
-        (InitField::Context, &args.kube_context),
+        (InitField::Context, &context.globals.context),
         (InitField::Repository, &args.image_repository),
         (InitField::Tag, &args.image_tag),
         (InitField::Replicas, &replicas),

@@ -38,7 +38,7 @@ pub struct Files<'a> {
     /// The whole new `.gitignore`, if the rule for secrets is missing in it.
     pub ignore: Option<String>,
     /// Whether another profile at this path may be replaced: mqctl can ask the user, the user
-    /// passed `--force`, or this is a dry run.
+    /// passed `--replace`, or this is a dry run.
     pub may_replace: bool,
 }
 
@@ -112,7 +112,7 @@ fn already_exists(files: &Files<'_>) -> Failure {
     };
 
     Failure::before_changes(ErrorKind::Usage, message)
-        .hint("add --force to replace it")
+        .hint("add --replace to replace it")
         .hint(mqctl!["inspect"].args(profile_args(profile)).offline().comment(comment))
 }
 

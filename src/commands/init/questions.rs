@@ -65,7 +65,7 @@ pub(super) fn ask_name() -> Result<String> {
 
 pub(super) fn ask_context(answers: InitAnswers, context: &Context) -> Result<InitAnswers> {
     let contexts = context.contexts();
-    let is_given = context.globals.context.is_some() || answers.get(InitField::Context).is_some();
+    let is_given = answers.get(InitField::Context).is_some();
     if !context.may_ask() || contexts.is_empty() || is_given {
         return Ok(answers);
     }

@@ -31,6 +31,10 @@ pub(super) enum Origin {
     Profile {
         line: usize,
     },
+    Base {
+        file: String,
+        line: usize,
+    },
     Flag {
         flag: &'static str,
     },
@@ -51,6 +55,7 @@ impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Profile { line } => write!(f, "line {line}"),
+            Self::Base { file, line } => write!(f, "{file}:{line}"),
             Self::Flag { flag } => f.write_str(flag),
             Self::Default => f.write_str("default"),
             Self::Derived { of } => write!(f, "derived: {of}"),
@@ -168,7 +173,7 @@ impl Inspection<'_> {
 
     fn image_tag(&self) -> Field {
         let field = self.passed_field("image.tag", self.release.profile.image.tag.as_str());
-        if self.places.key_place(&["version"]).is_some() { field.derived("version") } else { field }
+        if self.places.locate(&["version"]).is_some() { field.derived("version") } else { field }
     }
 
     /// Creates the field of a secret without reading its source, which might prompt the user or
@@ -305,7 +310,14 @@ impl Inspection<'_> {
     }
 
     fn origin(&self, path: &[&str]) -> Origin {
-        self.places.key_place(path).map_or(Origin::Default, |(line, _)| Origin::Profile { line })
+        match self.places.locate(path) {
+            Some((None, (line, _))) => Origin::Profile { line },
+            Some((Some(base), (line, _))) => Origin::Base {
+                file: base.file_name().unwrap_or_default().display().to_string(),
+                line,
+            },
+            None => Origin::Default,
+        }
     }
 }
 

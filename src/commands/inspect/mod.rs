@@ -1,11 +1,10 @@
-//! `mqctl inspect`: shows what results from a profile, or the built-in chart. It needs no cluster.
+//! `mqctl inspect`: shows what results from a profile. It needs no cluster.
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::json;
 
+use crate::chart::ChartRef;
 use crate::chart::lookup::LookupPolicy;
-use crate::chart::{self, ChartRef, EmbeddedChart};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -34,29 +33,20 @@ pub(crate) mod page;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl inspect prodmq                           show everything
-  mqctl inspect prodmq -o json | jq .objects     print the objects only
-  mqctl inspect --chart                          show what `values:` of a profile can contain")]
+  mqctl inspect prodmq -o json | jq .objects     print the objects only")]
 pub struct InspectArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
-    /// Show version, digest and default values of the built-in chart
-    #[arg(long)]
-    pub chart: bool,
 }
 
 pub(crate) fn run(args: &InspectArgs, context: &Context) -> Result<ExitCode> {
-    if args.chart {
-        show_chart(context);
-        return Ok(ExitCode::Success);
-    }
-
     let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::IfReachable)?;
     let profile = &release.profile;
     let secrets_path = secrets_file::secrets_file_path(&profile.path, &profile.name);
     let inspection = Inspection {
         release: &release,
-        places: profile::read_document(&profile.path)?,
+        places: profile::Layers::of(&profile.path)?,
         stored_secrets: secrets_file::read_file(&secrets_path)?,
         overrides: TargetOverrides {
             context: context.globals.context.is_some(),
@@ -107,7 +97,7 @@ pub(super) fn render_objects(
 
 fn refusal(reason: &str, profile: &Profile) -> Failure {
     let show_values = match &profile.chart {
-        ChartRef::Builtin => mqctl!["inspect", "--chart"].offline(),
+        ChartRef::Builtin => mqctl!["chart", "values"].offline(),
         ChartRef::External(chart) => {
             Command::new(["helm"]).args(helm::show("values", &chart.source()).args)
         }
@@ -116,21 +106,4 @@ fn refusal(reason: &str, profile: &Profile) -> Failure {
     let text = format!("{}: the chart rejects these settings: {reason}", profile.path.display());
     Failure::new(ErrorKind::InvalidProfile, text)
         .hint(show_values.comment("lists the possible `values`"))
-}
-
-fn show_chart(context: &Context) {
-    let values = chart::builtin_values();
-    if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Inspection",
-            "chart": chart::in_json(&ChartRef::Builtin, EmbeddedChart::Builtin),
-            "valuesYaml": values,
-        }));
-        return;
-    }
-
-    let version = chart::BUILTIN_VERSION;
-    let digest = EmbeddedChart::Builtin.digest();
-    output::print_verbatim(&format!("# builtin {version}, digest {digest}\n{}", values.trim_end()));
 }

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use crate::chart::{self, ChartRef};
 use crate::kube::objects;
+use crate::profile::Layers;
 use crate::profile::helm::overrides;
 use crate::profile::{Profile, Release};
 use crate::release::lint::{self, LintWarning};
 use crate::system::secret::{self, SecretStore};
-use crate::system::yaml::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
@@ -17,8 +17,8 @@ use crate::ui::page::{Page, Table};
 /// plain text.
 pub(super) struct Inspection<'a> {
     pub(super) release: &'a Release,
-    /// The position of each field in the profile's file.
-    pub(super) places: Document,
+    /// The position of each field in the profile's files.
+    pub(super) places: Layers,
     /// The content of the secrets file.
     pub(super) stored_secrets: SecretStore,
     pub(super) overrides: TargetOverrides,

@@ -42,6 +42,9 @@ pub struct ListArgs {
     /// Keep the list up to date until Ctrl-C
     #[arg(short, long)]
     pub watch: bool,
+    /// Look in all namespaces, which is the default
+    #[arg(short = 'A', long)]
+    pub all_namespaces: bool,
 }
 
 pub(crate) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
@@ -77,7 +80,7 @@ fn local_profiles(context: &Context, target: &Target) -> Vec<LocalProfile> {
 
 /// Reads only three fields: to validate the profile, Helm might have to download its chart.
 fn read_profile(path: &Path, arguments: &[&str], target: &Target) -> Option<LocalProfile> {
-    let fields = profile::read_document(path).ok()?.value;
+    let fields = Value::from(profile::Layers::of(path).ok()?.merged());
     let name = profile::name_of(path);
     Some(LocalProfile {
         namespace: fields["namespace"].as_str()?.to_owned(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 
+use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::globals::duration;
 use crate::error::code::ErrorCode;
@@ -38,7 +39,7 @@ pub mod lines;
 Examples:
   mqctl logs prodmq --since 10m               show the last ten minutes
   mqctl logs prodmq --follow --tail 20        show 20 lines per pod, then new ones
-  mqctl logs prodmq --pod 0 --previous        show why a container restarted
+  mqctl logs prodmq --broker 0 --previous     show why a container restarted
   mqctl logs prodmq --level error -o json     print errors as JSON")]
 pub struct LogsArgs {
     /// Name of a profile, or of a release in the cluster
@@ -56,9 +57,9 @@ pub struct LogsArgs {
     /// Show only lines of this level or higher (default: all)
     #[arg(long, value_enum, value_name = "LEVEL")]
     pub level: Option<Level>,
-    /// Show only the pod with this number (repeatable; default: all)
-    #[arg(long = "pod", value_name = "N")]
-    pub pods: Vec<u32>,
+    /// Show only this broker, by pod name or number (repeatable; default: all)
+    #[arg(long = "broker", value_name = "POD")]
+    pub brokers: Vec<String>,
     /// Start with the last N lines of each pod (default: all)
     #[arg(long, value_name = "N")]
     pub tail: Option<u32>,
@@ -74,7 +75,7 @@ pub enum Level {
 pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     context.tools.require_installed(&Program::Kubectl)?;
-    let pods = selected_pods(args, &release.names.pods)?;
+    let pods = selected_pods(args, &release.names)?;
 
     let mut secrets = vec![credentials::local_to_compare(context, &release.profile)?.secrets];
     secrets.extend(secret_in_cluster(&context.tools, &release.target, &release.names.secret)?);
@@ -144,17 +145,18 @@ fn print_lines(reader: &LogReader<'_>, follow: bool, filter: &LogFilter) -> Resu
     result
 }
 
-/// Returns the pods that `--pod` selects, or all pods without that flag.
-fn selected_pods<'a>(args: &LogsArgs, all: &'a [String]) -> Result<Vec<&'a str>> {
-    if args.pods.is_empty() {
+/// Returns the pods that `--broker` selects, or all pods without that flag.
+fn selected_pods<'a>(args: &LogsArgs, names: &'a ResourceNames) -> Result<Vec<&'a str>> {
+    let all = &names.pods;
+    if args.brokers.is_empty() {
         return Ok(all.iter().map(String::as_str).collect());
     }
 
     let mut pods = Vec::new();
-    for &ordinal in &args.pods {
-        let Some(pod) = all.get(ordinal as usize) else {
+    for broker in &args.brokers {
+        let Some(pod) = all.iter().find(|pod| *pod == names.pod_named(broker)) else {
             let message =
-                format!("pod {ordinal} does not exist: the profile has {}", all.join(", "));
+                format!("broker `{broker}` not found: the release has {}", all.join(", "));
             return Err(Failure::new(ErrorKind::Usage, message).into());
         };
         pods.push(pod.as_str());

@@ -1,4 +1,4 @@
-//! `mqctl migrate NAME --to-chart CHART [--as NEW] [--retire]`
+//! `mqctl migrate NAME --chart CHART [--as NEW] [--retire]`
 
 use anyhow::Result;
 use clap::Args;
@@ -55,7 +55,7 @@ mod without_profile;
 /// A release without a profile always moves side by side, with the settings of its live objects.
 /// With --as, the chart may stay the same: for quorum queues, or for another RabbitMQ version.
 ///
-/// The same command resumes an interrupted migration; --to-chart is optional then. Exit code 75
+/// The same command resumes an interrupted migration; --chart is optional then. Exit code 75
 /// means that messages are left or that clients still use the old release. Exit code 3 means that
 /// queues or messages are missing in the new release.
 ///
@@ -63,17 +63,17 @@ mod without_profile;
 /// A release without a profile is only stopped.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl migrate prodmq --to-chart builtin --dry-run       show the plan only
-  mqctl migrate prodmq --to-chart builtin                 move to prodmq-next
-  mqctl migrate prodmq --to-chart builtin --as shopmq     move to shopmq
-  mqctl migrate prodmq --to-chart operator                move to a RabbitmqCluster
-  mqctl migrate prodmq --retire                           uninstall prodmq")]
+  mqctl migrate prodmq --chart builtin --dry-run       show the plan only
+  mqctl migrate prodmq --chart builtin                 move to prodmq-next
+  mqctl migrate prodmq --chart builtin --as shopmq     move to shopmq
+  mqctl migrate prodmq --chart operator                move to a RabbitmqCluster
+  mqctl migrate prodmq --retire                        uninstall prodmq")]
 pub struct MigrateArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Move to this chart; not needed to resume a migration
-    #[arg(long, value_name = "CHART", value_parser = ["builtin", "operator"])]
+    #[arg(long = "chart", value_name = "CHART", value_parser = ["builtin", "operator"])]
     pub to_chart: Option<String>,
     /// Name the new profile and release (default: NAME-next)
     #[arg(long = "as", value_name = "NEW")]
@@ -234,7 +234,7 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
         None if state.stateful_set.is_some() => {
             let name = &profile.name;
             let message = format!("`{name}` was not migrated, so it cannot be retired");
-            let hint = mqctl!["migrate", name, "--to-chart", "builtin"].comment("migrate it first");
+            let hint = mqctl!["migrate", name, "--chart", "builtin"].comment("migrate it first");
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
         }
         Some(mark) if !is_half_stopped(profile, &state) => {
@@ -264,7 +264,8 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
 /// Without a profile, mqctl only stops the brokers. Their Helm release may contain applications.
 fn plan_end(context: &Context, release: &Release) -> Result<(Plan, ClusterState)> {
     if release.profile.discovered.is_none() {
-        let delete = DeleteArgs { name: None, purge: false, repair_record: false };
+        let delete =
+            DeleteArgs { name: None, purge: false, everything: false, repair_record: false };
         return delete::plan(context, release, &delete);
     }
 

@@ -54,9 +54,8 @@ impl NewRelease {
 
         if args.to_chart.is_none() {
             if old.state.migration().is_none() {
-                let message =
-                    format!("--to-chart is required to start a migration of `{old_name}`");
-                let hint = mqctl!["migrate", old_name, "--to-chart", "builtin"];
+                let message = format!("--chart is required to start a migration of `{old_name}`");
+                let hint = mqctl!["migrate", old_name, "--chart", "builtin"];
                 return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
             }
             let existing = load(context, old_profile, &name)?;
@@ -172,7 +171,7 @@ fn new_name(args: &MigrateArgs, old: &OldRelease<'_>) -> Result<String> {
         "`--as`: `{}` cannot be the name of the new profile: {problem}",
         yaml::sanitize(&name)
     );
-    let hint = mqctl!["migrate", old_name, "--to-chart", "builtin", "--as", "NEW"];
+    let hint = mqctl!["migrate", old_name, "--chart", "builtin", "--as", "NEW"];
     Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into())
 }
 
@@ -321,7 +320,7 @@ fn require_another_chart(old: &Profile, new: &Profile) -> Result<()> {
     let message = format!("`{name}` already uses this chart: {}", old.chart_title());
     let hint = text!["to change its settings, edit the profile, then: ", mqctl!["upgrade", name]];
     let chart = if new.uses_operator() { "operator" } else { "builtin" };
-    let beside = mqctl!["migrate", name, "--to-chart", chart, "--as", new.name]
+    let beside = mqctl!["migrate", name, "--chart", chart, "--as", new.name]
         .comment("moves to a second release");
     Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).hint(beside).into())
 }
@@ -376,7 +375,7 @@ fn require_own_selectors(old: &OldRelease<'_>, new: &Profile) -> Result<(), Fail
             profile.name, new.name
         );
         let chart = if new.uses_operator() { "builtin" } else { "operator" };
-        let other = mqctl!["migrate", profile.name, "--to-chart", chart, "--as", new.name];
+        let other = mqctl!["migrate", profile.name, "--chart", chart, "--as", new.name];
         return Err(Failure::before_changes(ErrorKind::Mismatch, message)
             .hint(other.comment("its pods have other labels")));
     }

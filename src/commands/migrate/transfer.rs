@@ -16,7 +16,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::inventory::{self, ClientConnection, ClusterInventory};
-use crate::system::units::{count, format_duration, named};
+use crate::system::units::{count, format_duration, format_number, named};
 use crate::text::mqctl;
 
 /// The time limit for complete answers. A queue whose leader does not answer may be electing a new
@@ -368,7 +368,7 @@ impl Finding for TransferResult {
             warnings.push(format!(
                 "{} before, {} now{why}",
                 count(self.certain, "message"),
-                after.messages()
+                format_number(after.messages())
             ));
         }
         warnings

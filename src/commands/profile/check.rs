@@ -15,6 +15,7 @@ use crate::profile::definitions::{CheckedDefinitions, DefinitionsFile};
 use crate::profile::{self, LoadError, Profile, secret_variables};
 use crate::release::credentials::{self, SourceCheck};
 use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::sops;
 use crate::system::yaml::Diagnostic;
 use crate::system::{git, secrets_file};
 use crate::text::Text;
@@ -113,7 +114,8 @@ impl ProfileCheck {
         let secrets_path = real_path.as_ref().cloned().unwrap_or(secrets_path);
         let secrets = real_path.and_then(|path| secrets_file::read_file(&path));
         let is_tracked =
-            git::is_tracked(tools.run(&git::tracked(&secrets_path), &SecretStore::default()));
+            git::is_tracked(tools.run(&git::tracked(&secrets_path), &SecretStore::default()))
+                .filter(|_| !sops::is_encrypted(&secrets_path));
 
         Self { path, profile, secrets_path, secrets, sources, definitions, is_tracked }
     }

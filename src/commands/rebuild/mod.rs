@@ -54,7 +54,7 @@ pub struct RebuildArgs {
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Import this file (default: a new export, or the last backup)
-    #[arg(long, value_name = "PATH", group = "source")]
+    #[arg(short, long, value_name = "PATH", group = "source")]
     pub file: Option<PathBuf>,
     /// Import no backup; only what the profile declares comes back
     #[arg(long, group = "source")]

@@ -40,7 +40,7 @@ const RESTART_SECONDS: u32 = 90;
   mqctl force-boot prodmq --dry-run                              show the plan only
   mqctl force-boot prodmq --broker prodmq-2                      ask for the release name
   mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq     for scripts
-  mqctl force-boot prodmq --broker prodmq-2 --via file           restart the container")]
+  mqctl force-boot prodmq --broker prodmq-2 --method file        restart the container")]
 pub struct ForceBootArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
@@ -49,7 +49,7 @@ pub struct ForceBootArgs {
     #[arg(long, value_name = "POD")]
     pub broker: Option<String>,
     /// Use this method to force the boot
-    #[arg(long = "via", value_name = "VIA", value_enum, default_value_t = MethodChoice::Live)]
+    #[arg(long = "method", value_name = "METHOD", value_enum, default_value_t = MethodChoice::Live)]
     pub method: MethodChoice,
     /// Do not create helper pods to read or copy volumes
     #[arg(long)]
@@ -124,7 +124,7 @@ fn require_method(args: &ForceBootArgs, context: &Context) -> Result<ForceBootMe
                 let failure = Failure::before_changes(ErrorKind::Usage, why).hint(mqctl![
                     "force-boot",
                     name,
-                    "--via",
+                    "--method",
                     "live"
                 ]);
                 return Err(failure.into());

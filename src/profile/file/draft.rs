@@ -125,7 +125,7 @@ impl InitField {
     pub fn flag(self) -> &'static str {
         match self {
             Self::Namespace => "--namespace",
-            Self::Context => "--kube-context",
+            Self::Context => "--context",
             Self::Chart => "--chart",
             Self::Repository => "--image-repository",
             Self::Tag => "--image-tag",

@@ -17,7 +17,7 @@ use crate::text::{Command, text};
 #[derive(Debug)]
 pub(crate) struct KnownCluster {
     /// The file that stores the description of the cluster, in the user's state folder.
-    file: PathBuf,
+    pub(crate) file: PathBuf,
     /// The description of the cluster from `Kubeconfig::cluster`.
     cluster: String,
 }

@@ -4,6 +4,7 @@ pub mod draft;
 pub(crate) mod edit;
 pub mod existing;
 pub(crate) mod known_cluster;
+pub(super) mod layers;
 pub(super) mod load;
 pub(crate) mod record;
 pub(super) mod relative_path;

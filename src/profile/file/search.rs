@@ -199,6 +199,7 @@ pub fn namesake(name: &str, path: &Path, search_path: &SearchPath) -> Option<Nam
 }
 
 /// Returns the names of the profiles in a folder. A folder that cannot be read counts as empty.
+/// A file that begins with `_` is only a base for others.
 #[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]
 fn names_in(folder: &Path) -> Vec<String> {
     let Ok(entries) = fs_err::read_dir(folder) else { return Vec::new() };
@@ -211,7 +212,8 @@ fn names_in(folder: &Path) -> Vec<String> {
         };
 
         // Messages list these names, so a line break in one would begin a line of its own.
-        if !name.is_empty() && !name.ends_with(".secrets") && !name.contains(char::is_control) {
+        let is_profile = !name.is_empty() && !name.starts_with('_') && !name.ends_with(".secrets");
+        if is_profile && !name.contains(char::is_control) {
             names.push(name.to_owned());
         }
     }

@@ -37,6 +37,12 @@ pub(crate) struct RawProfile<'a> {
     #[schemars(with = "Value", extend("const" = FORMAT, "examples" = [FORMAT]))]
     pub(super) format: Option<i64>,
 
+    /// A file in the same folder with the settings that this one lacks. `release`, `context` and
+    /// `credentials` are never inherited.
+    #[schemars(with = "Option<String>", pattern(r"^[^/]+\.yaml$"), extend("examples" = ["_base.yaml"]))]
+    #[expect(dead_code, reason = "for the schema: the base is merged before the fields are read")]
+    extends: (),
+
     /// Name of the Helm release, at most 40 characters. StatefulSet, Services and pods are named
     /// after it. Default: the file name without its extension.
     #[schemars(with = "Option<String>", pattern("^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$"))]
@@ -159,6 +165,7 @@ impl<'a> RawProfile<'a> {
         let top = Section::top(document, errors);
         Self {
             format: top.integer("format", errors),
+            extends: (),
             release: top.parsed("release", Expected::Text, str::parse, errors),
             namespace: top.parsed("namespace", Expected::Text, str::parse, errors),
             context: top.text("context", Expected::Text, errors),

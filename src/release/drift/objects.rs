@@ -218,10 +218,8 @@ pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option
     } else if parse_bytes(&live).is_some_and(|bytes| bytes > desired.bytes()) {
         message += ", and volumes cannot shrink";
         Remedy::Profile(format!("storage: {{size: {live}}}"))
-    } else if set.is_some_and(|set| requests_size(set, profile)) {
-        Remedy::upgrade_command(profile)
     } else {
-        recreate_stateful_set(profile)
+        Remedy::upgrade_command(profile)
     };
 
     let subject = match names.first() {
@@ -242,6 +240,16 @@ pub(crate) fn claims_to_move<'a>(
     let Some(set) = state.stateful_set.as_ref().filter(|_| !state.needs_adoption()) else {
         return Vec::new();
     };
+
+    // A custom chart may take its storage from `values` instead.
+    let is_applied =
+        |field| profile.chart.external().is_none_or(|chart| chart.key(field).is_some());
+    if !is_applied("storage.size")
+        || (profile.storage.class.is_some() && !is_applied("storage.class"))
+    {
+        return Vec::new();
+    }
+
     let storage = &profile.storage;
     let differs = |class: &str, bytes: Option<u64>| {
         storage.class.as_ref().is_some_and(|desired| desired != class)

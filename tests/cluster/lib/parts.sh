@@ -15,7 +15,7 @@ else
 fi
 if [ "${MQCTL_E2E_MINIMAL:-}" != 1 ] && command -v go >/dev/null; then TEST_TOOLS+=(operator); fi
 PARTS=(debian kube coredns helm4 pause "${RABBITMQ_PARTS[@]}" images "${TEST_TOOLS[@]}")
-ON_DEMAND=(backup-stores cargo-deny chart-images client-image erlang prometheus rabbitmq-steps runners) # the tests that need them call `prepare` with their names
+ON_DEMAND=(backup-stores book-tools cargo-deny chart-images client-image erlang prometheus rabbitmq-steps runners sops) # the tests that need them call `prepare` with their names
 declare -A KEYS=()
 
 part_files() { # PART : the files (or folders) that it is made from, besides its own script parts/PART
@@ -23,7 +23,7 @@ part_files() { # PART : the files (or folders) that it is made from, besides its
     debian | erlang | prometheus | shellcheck) echo lib/debian-packages.sh ;;
     kube | coredns) echo "$1/main.go $1/go.mod $1/go.sum lib/go-build.sh lib/conda-packages.sh" ;;
     helm3 | helm4) echo lib/go-build.sh lib/conda-packages.sh ;;
-    backup-stores | helmfile | runners | cargo-deny) echo lib/conda-packages.sh ;;
+    backup-stores | book-tools | helmfile | runners | sops | cargo-deny) echo lib/conda-packages.sh ;;
     operator) echo operator lib/go-build.sh image/docker-archive.py ;;
     pause) echo image/pause.c image/docker-archive.py ;;
     rabbitmq-*) echo lib/rabbitmq-image.sh lib/debian-packages.sh image/rootfs image/docker-archive.py ;;

@@ -36,7 +36,17 @@ fn under_all_rules() {
     // Helper pods read the volumes, and one writes the file `force_load`.
     deadlock_two_brokers(&world);
     world
-        .mqctl(&["force-boot", NAME, "--broker", "mq-1", "--via", "file", "--confirm", NAME, "-v"])
+        .mqctl(&[
+            "force-boot",
+            NAME,
+            "--broker",
+            "mq-1",
+            "--method",
+            "file",
+            "--confirm",
+            NAME,
+            "-v",
+        ])
         .expect(0)
         .assert_stderr(&["helper pod"]);
     assert_back(&world, &password);

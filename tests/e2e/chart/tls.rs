@@ -217,7 +217,6 @@ fn assert_clients_work(world: &World, protocols: &[&str]) {
     let python = [
         "connect",
         NAME,
-        "--exec",
         "--",
         "env",
         "PYTHONPATH=libraries",

@@ -89,7 +89,7 @@ fn connect_without_profile(world: &World) {
     let release = format!("{}/{NAME}", world.namespace.0);
     let script =
         r#"curl -sS --noproxy '*' --cacert "$RABBITMQ_CA_FILE" "$MANAGEMENT_TLS_URL/api/whoami""#;
-    let connect = ["connect", &release, "--user", "orders", "--exec", "--", "sh", "-c", script];
+    let connect = ["connect", &release, "--user", "orders", "--", "sh", "-c", script];
     assert_eq!(world.mqctl(&connect).expect(0).json()["name"], "orders");
 }
 

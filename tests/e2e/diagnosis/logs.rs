@@ -37,8 +37,8 @@ fn logs(world: &World) {
 /// Stops the broker, so that its container restarts. The log of the previous container needs
 /// `--previous`.
 fn the_container_before_is_shown(world: &World) {
-    world.mqctl(&["logs", NAME, "--pod", "0", "--previous"]).expect(1);
-    let running = world.start(&["logs", NAME, "--follow", "--pod", "0", "--tail", "1"]);
+    world.mqctl(&["logs", NAME, "--broker", "0", "--previous"]).expect(1);
+    let running = world.start(&["logs", NAME, "--follow", "--broker", "0", "--tail", "1"]);
     world
         .namespace
         .command(&["exec", "mq-0", "--container", "rabbitmq", "--", "sh", "-c", "kill 1"])
@@ -55,7 +55,7 @@ fn the_container_before_is_shown(world: &World) {
     running.signal("INT");
     let ran = running.wait(LIMIT).expect(130);
     assert!(!ran.stderr.contains("error:"), "{}", ran.summary());
-    world.mqctl(&["logs", NAME, "--pod", "0", "--previous", "--tail", "5"]).expect(0);
+    world.mqctl(&["logs", NAME, "--broker", "0", "--previous", "--tail", "5"]).expect(0);
 }
 
 fn a_follower_sees_a_new_pod(world: &World) {

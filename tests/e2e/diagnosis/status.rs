@@ -74,7 +74,7 @@ fn create_stopped_releases(world: &World, count: usize) {
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
     std::fs::write(
         world.work().join("one.yaml"),
-        world.mqctl(&["export", "manifests", NAME]).expect(0).stdout,
+        world.mqctl(&["export", NAME, "manifests"]).expect(0).stdout,
     )
     .unwrap();
     let read = ["create", "--dry-run=client", "--filename", "one.yaml", "--output", "json"];

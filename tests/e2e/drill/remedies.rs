@@ -26,7 +26,7 @@ fn run(release: &mut Release, command: &str) {
 /// each folder.
 pub(super) fn force_boot(release: &mut Release, via: &str) {
     let node = release.world.pod(2);
-    run(release, &format!("mqctl force-boot mq --broker {node} --via {via}"));
+    run(release, &format!("mqctl force-boot mq --broker {node} --method {via}"));
 
     for pod in release.world.brokers() {
         let find = "find /var/lib/rabbitmq /opt/bitnami /data -path '*/mqctl-copy-of-*/schema.DAT' 2>/dev/null; true";
@@ -41,7 +41,7 @@ pub(super) fn force_boot(release: &mut Release, via: &str) {
 /// next one.
 pub(super) fn force_boot_during_restarts(release: &mut Release) {
     let (command, namespace) =
-        ("mqctl force-boot mq --broker mq-2 --via file", &release.world.namespace);
+        ("mqctl force-boot mq --broker mq-2 --method file", &release.world.namespace);
     let container = |namespace: &Namespace| -> Value {
         namespace.object("pod", "mq-2")["status"]["containerStatuses"][0].take()
     };

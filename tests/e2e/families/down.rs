@@ -47,7 +47,7 @@ fn down(world: &mut World) {
 
     // The chart gets the values of the release, and not yet those of the profile.
     world
-        .mqctl(&["force-boot", NAME, "--broker", "mq-1", "--via", "chart", "--confirm", NAME])
+        .mqctl(&["force-boot", NAME, "--broker", "mq-1", "--method", "chart", "--confirm", NAME])
         .expect(0);
     drain(world, PASSWORD);
 

@@ -130,7 +130,7 @@ fn use_mqtt_and_tls(world: &World) {
         get "$MANAGEMENT_TLS_URL/api/whoami" --cacert tls.crt
         get "$MQTT_URL/greetings" --data hello
         openssl s_client -brief -verify_return_error -CAfile tls.crt -connect "${AMQPS_URL##*@}""#;
-    let ran = world.mqctl(&["connect", NAME, "--exec", "--", "sh", "-c", clients]).expect(0);
+    let ran = world.mqctl(&["connect", NAME, "--", "sh", "-c", clients]).expect(0);
     assert!(
         ran.stdout.contains("administrator") && ran.stderr.contains("Verification: OK"),
         "{}",
@@ -153,7 +153,7 @@ fn example_clients(world: &World) {
     let home = format!("HOME={}", std::env::var("HOME").expect("HOME"));
     let clients = format!("{}/tests/examples/clients", program::REPOSITORY);
     let ran = world
-        .mqctl(&["connect", NAME, "--exec", "--", "env", &home, &clients, "python", "go", "java"])
+        .mqctl(&["connect", NAME, "--", "env", &home, &clients, "python", "go", "java"])
         .expect(0);
     assert_eq!(ran.stdout.matches("received: hello from").count(), 3, "{}", ran.summary());
 }

@@ -82,7 +82,7 @@ fn from_groundhog2k() {
     foreign(&world, &password);
 
     let migrate =
-        ["migrate", NAME, "--to-chart", "builtin", "--queues", "quorum", "--yes", "-o", "json"];
+        ["migrate", NAME, "--chart", "builtin", "--queues", "quorum", "--yes", "-o", "json"];
     let report = world.mqctl(&migrate).expect(0).json();
     let side = |messages: usize| json!({"queues": 3, "messages": messages});
     assert_eq!(
@@ -146,7 +146,7 @@ fn volumes(world: &World) -> Vec<(Value, Value)> {
 }
 
 fn follow_the_steps(world: &mut World) {
-    let args = ["migrate", NAME, "--to-chart", "builtin", "--yes"];
+    let args = ["migrate", NAME, "--chart", "builtin", "--yes"];
     let fit = world.mqctl(&[&args[..], &["-o", "json"]].concat()).expect(0).json();
     assert_eq!((&fit["kind"], &fit["inPlace"]), (&json!("Fit"), &json!(true)), "{fit:#}");
     let page = world.mqctl(&args).expect(0);

@@ -19,7 +19,7 @@ use crate::migrate::load::{
 pub(crate) const NEW: &str = "mq-next";
 /// The number of messages in each of two queues.
 const HALF: usize = 500;
-const MOVE: [&str; 6] = ["migrate", NAME, "--to-chart", "builtin", "--yes", "-v"];
+const MOVE: [&str; 6] = ["migrate", NAME, "--chart", "builtin", "--yes", "-v"];
 /// Continues the migration; mqctl knows the chart already.
 const GO_ON: [&str; 4] = ["migrate", NAME, "--yes", "-v"];
 pub(crate) const RETIRE: [&str; 5] = ["migrate", NAME, "--retire", "--yes", "-v"];
@@ -144,8 +144,8 @@ fn moved() {
     let mut world = Setup::family(Family::Bitnami, Helm::Four, 1).world("migrate");
     add_settings(&mut world);
     let password = install_and_fill(&world, HALF);
-    let plan = world.mqctl(&["migrate", NAME, "--to-chart", "builtin", "--dry-run"]).expect(0);
-    for words in ["user id 1001 would become 999", "1000 messages", "2 shovels"] {
+    let plan = world.mqctl(&["migrate", NAME, "--chart", "builtin", "--dry-run"]).expect(0);
+    for words in ["user id 1001 would become 999", "1,000 messages", "2 shovels"] {
         assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
     let ran = world.mqctl(&[&MOVE[..], &["-o", "json"]].concat()).expect(0);

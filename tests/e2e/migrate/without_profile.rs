@@ -26,14 +26,14 @@ fn migrates_twice(world: &World) {
 
     apply_manifests(world);
     guest("old-0").publish(Kind::Classic, 20);
-    guest("old-0").held_while(|| migrate("old --to-chart builtin --as blue").expect(75));
+    guest("old-0").held_while(|| migrate("old --chart builtin --as blue").expect(75));
     migrate("old").expect(0);
     migrate("old --retire").expect(0);
     assert_eq!(namespace.object("statefulset", "old")["spec"]["replicas"], 0);
     assert_eq!(namespace.object("pvc", "data-old-0")["status"]["phase"], "Bound");
 
     let options = format!("--as green --queues quorum --image-tag {KHEPRI}");
-    migrate(&format!("blue --to-chart builtin {options}")).expect(0);
+    migrate(&format!("blue --chart builtin {options}")).expect(0);
     let types = namespace.shell("green-0", "rabbitmqctl list_queues --silent type");
     assert_eq!(types.trim(), "quorum");
     let moved = guest("green-0").drain(Kind::Classic);

@@ -284,11 +284,11 @@ fn there_and_back(world: &mut World) {
     world.set_field("/configuration", json!("consumer_timeout = 123456"));
     world.set_field("/defaultQueueType", json!("classic"));
     let password = with_messages(world);
-    world.mqctl(&["migrate", NAME, "--to-chart", "operator", "--yes"]).expect(0);
+    world.mqctl(&["migrate", NAME, "--chart", "operator", "--yes"]).expect(0);
     world.mqctl(&["migrate", NAME, "--retire", "--yes"]).expect(0);
     drained(world, "mq-next-server-0", &password, MESSAGES);
 
-    let command = ["migrate", NEW, "--to-chart", "builtin", "--as", "last", "--yes"];
+    let command = ["migrate", NEW, "--chart", "builtin", "--as", "last", "--yes"];
     under_load(
         world,
         &password,

@@ -34,7 +34,7 @@ pub(super) fn tests() -> Vec<Test> {
 /// Writes an export to a file in the working folder, and returns it.
 #[track_caller]
 fn export(world: &World, format: &str, flags: &[&str]) -> String {
-    let text = world.mqctl(&[&["export", format, NAME], flags].concat()).expect(0).stdout;
+    let text = world.mqctl(&[&["export", NAME, format], flags].concat()).expect(0).stdout;
     std::fs::write(world.work().join(format!("{format}.yaml")), &text).unwrap();
     text
 }
@@ -198,7 +198,7 @@ fn families(world: &mut World) {
     world.set_field("/chart", json!({"ref": "./chart"}));
     world.set_field("/values", json!({}));
     let refused = world
-        .mqctl(&["export", "values", NAME])
+        .mqctl(&["export", NAME, "values"])
         .expect(65)
         .assert_stderr(&["`Secret/token`", "GENERATED"]);
     assert_eq!(refused.stdout, "");

@@ -1,5 +1,6 @@
 //! mqctl in CI, and its exports for other tools.
 
+mod checkout;
 mod comment_api;
 mod examples;
 pub(crate) mod export;
@@ -8,5 +9,8 @@ mod runners;
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [runners::tests(), examples::tests(), export::tests()].into_iter().flatten().collect()
+    [checkout::tests(), runners::tests(), examples::tests(), export::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }

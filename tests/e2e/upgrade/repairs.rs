@@ -116,10 +116,10 @@ fn growth(world: &mut World) {
     ]);
     world.namespace.patch(&format!("storageclass/{class}"), &json!({"allowVolumeExpansion": true}));
 
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["--recreate-statefulset"]);
-    assert_eq!(sizes(world, "/spec/resources/requests/storage"), ["1Gi"]);
-    kill_after(world, &RECREATE, "2Gi requested for");
-    world.mqctl(&RECREATE).expect(0);
+    let plan = world.mqctl(&["plan", NAME]).expect(0).stdout;
+    assert!(plan.contains("~ storage.size   1Gi -> 2Gi"), "{plan}");
+    kill_after(world, &UPGRADE, "2Gi requested for");
+    world.mqctl(&UPGRADE).expect(0);
     assert_eq!(sizes(world, "/spec/resources/requests/storage"), ["2Gi"]);
     world.namespace.until("the volumes have grown", GROWTH, |_| {
         sizes(world, "/status/capacity/storage").iter().all(|size| size == "2Gi")
@@ -313,7 +313,7 @@ fn fields_of_others() {
     );
     assert_eq!(world.releases(), [("failed".to_owned(), "2".to_owned())]);
     world.set_field("/values/terminationGracePeriodSeconds", json!(90));
-    let plan = world.mqctl(&["plan", NAME]).expect(0);
+    let plan = world.mqctl(&["plan", NAME, "--diff"]).expect(0);
     for words in [
         "reset 2 fields",
         ".data.rabbitmq.conf  (changed by kubectl-patch)",

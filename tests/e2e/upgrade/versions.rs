@@ -197,7 +197,7 @@ fn changed_outside(world: &mut World) {
     let patch = json!({"metadata": {"labels": {"app.kubernetes.io/version": "mine"}}, "spec": {"replicas": 1}});
     world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch.to_string()]);
     world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
-    let plan = world.mqctl(&["plan", NAME]).expect(0);
+    let plan = world.mqctl(&["plan", NAME, "--diff"]).expect(0);
     for words in ["reset 1 field", "app.kubernetes.io/version  (changed by kubectl-patch)"] {
         assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }

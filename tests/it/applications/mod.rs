@@ -68,6 +68,19 @@ fn prints_the_pages() {
 }
 
 #[test]
+fn prints_the_pages_as_json() {
+    let world = misbehaving();
+    for (command, kind) in [
+        ("queues list", "QueueList"),
+        ("queues show thumbs", "Queue"),
+        ("clients list", "ClientList"),
+    ] {
+        let words: Vec<&str> = command.split(' ').chain(["-o", "json"]).collect();
+        assert_eq!(world.run(&words).json()["kind"], kind);
+    }
+}
+
+#[test]
 fn the_profile_exempts_queues_and_exchanges() {
     let world = misbehaving();
     let exempt =

@@ -20,7 +20,7 @@ fn data(pod: &str, bytes: u64) -> Value {
 }
 
 /// Each broker has this many bytes.
-pub fn answer_with_data(world: &World, bytes: u64) {
+fn answer_with_data(world: &World, bytes: u64) {
     let queue = json!({
         "vhost": "/", "name": "thumbs", "type": "classic", "messages": 500, "transient": 120,
         "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false,
@@ -48,6 +48,7 @@ fn with_manifest(pointer: &str, value: Value) -> World {
     *manifest.pointer_mut(pointer).unwrap() = value;
 
     let world = running(0);
+    world.write("cluster/template", "kind: StatefulSet\nspec: {podManagementPolicy: Parallel}\n");
     let folder = format!("work/backups/rabbitmq/prodmq/{ID}");
     std::fs::create_dir_all(world.path(&folder)).unwrap();
     world.write(&format!("{folder}/manifest.json"), &manifest.to_string());
@@ -69,7 +70,7 @@ fn the_plan_says_what_is_away_and_what_is_not_copied() {
     let world = running(100 << 20);
     let plans = [&["--dry-run"][..], &["--dry-run", "--cold"]]
         .map(|flags| world.run(&[&CREATE, flags].concat()).assert_exit(0).stdout);
-    assert_snapshot!(plans.join("\n"));
+    assert_snapshot!(plans.join("\n").replace("~/work", "."));
 }
 
 #[test]
@@ -111,6 +112,7 @@ fn keeps_the_backups_of_another_installation() {
     let world = with_manifest("/format", json!(1));
     let plan = world.run(&[&CREATE[..], &["--keep=1", "--dry-run"]].concat()).assert_exit(0).stdout;
     assert!(!plan.contains(ID), "{plan}");
+    assert_eq!(world.run(&["backup", "list", "-o", "json"]).json()["backups"][0]["id"], ID);
 }
 
 #[test]
@@ -118,7 +120,8 @@ fn a_profile_from_a_backup_reads_no_secret_unasked() {
     let profile = format!("{PROFILE}credentials: {{password: {{env: HOME}}}}\n");
     let world = with_manifest("/profile", json!(profile));
     std::fs::remove_dir_all(world.path("work/profiles")).unwrap();
-    assert_refused(&world, &[&RESTORE[..], &["--repository=backups"]].concat(), "check that first");
+    let run = world.run(&[&RESTORE[..], &["--repository=backups"]].concat()).assert_exit(64);
+    assert!(run.changes().is_empty() && run.stderr.contains("read the new profile"), "{run}");
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub fn speak(world: &World, keys: &str) {
         "prodmq",
         &format!(
             "format: 1\nnamespace: rabbitmq\nimage: {{repository: rabbitmq, tag: 4.3.6-management}}\nvalues: {{env: {{A: b}}}}\n\
-             storage: {{class: standard, size: 1Gi}}\nchart:\n  ref: ../charts/custom-like\n  version: 1.2.0\n  dialect: custom\n  custom:\n    \
+             storage: {{class: standard, size: 8Gi}}\nchart:\n  ref: ../charts/custom-like\n  version: 1.2.0\n  dialect: custom\n  custom:\n    \
              keys: {{replicas: nodes, image: image, storageClass: disk.class, storageSize: disk.size, {keys}}}\n"
         ),
     );
@@ -68,7 +68,7 @@ fn passes_values_under_the_described_keys() {
     speak(&world, BY_SECRET);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
     let values: Value = serde_json::from_str(&install(&run).stdin).unwrap();
-    assert_snapshot!(values.to_string(), @r#"{"disk":{"class":"standard","size":"1Gi"},"env":{"A":"b"},"image":"rabbitmq:4.3.6-management","login":{"name":"user","secret":"prodmq-mqctl-credentials"},"nodes":3}"#);
+    assert_snapshot!(values.to_string(), @r#"{"disk":{"class":"standard","size":"8Gi"},"env":{"A":"b"},"image":"rabbitmq:4.3.6-management","login":{"name":"user","secret":"prodmq-mqctl-credentials"},"nodes":3}"#);
     let secret =
         std::fs::read_to_string(world.path("cluster/secret.prodmq-mqctl-credentials")).unwrap();
     let keys: Value = serde_json::from_str(&secret).unwrap();
@@ -234,7 +234,7 @@ fn force_boot_by_chart_needs_a_pod_management_policy() {
     run.assert_unchanged();
     assert_snapshot!(run.stderr, @"
     error: the chart creates the pods in order, and `chart.custom.keys` has no `podManagementPolicy`; nothing was changed
-    hint: mqctl force-boot prodmq --via live
+    hint: mqctl force-boot prodmq --method live
     ");
     let fixed = "`chart.custom.keys` has no `podManagementPolicy`";
     assert!(!forced(", podManagementPolicy: pods.policy", "OrderedReady").stderr.contains(fixed));

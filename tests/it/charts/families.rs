@@ -183,7 +183,7 @@ fn rejects_a_force_boot_by_chart_that_cannot_work() {
             "prodmq",
             "--broker",
             "prodmq-2",
-            "--via",
+            "--method",
             "chart",
             "--confirm",
             "prodmq",
@@ -193,7 +193,7 @@ fn rejects_a_force_boot_by_chart_that_cannot_work() {
         assert_eq!(
             run.stderr,
             format!(
-                "error: {why}; nothing was changed\nhint: mqctl force-boot prodmq --via live\n"
+                "error: {why}; nothing was changed\nhint: mqctl force-boot prodmq --method live\n"
             )
         );
     }

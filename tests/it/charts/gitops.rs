@@ -15,7 +15,7 @@ const GIT: [&str; 4] =
 const QUORUM_SET: &str = "kind: StatefulSet\nmetadata:\n  name: prodmq\nspec:\n  volumeClaimTemplates:\n  - metadata:\n      annotations: {mqctl/initial-queue-type: quorum}\n";
 
 fn arguments<'a>(format: &'a str, flags: &[&'a str]) -> Vec<&'a str> {
-    [&["export", format, "prodmq"], flags].concat()
+    [&["export", "prodmq", format], flags].concat()
 }
 
 fn without_digest(text: &str) -> String {
@@ -193,7 +193,7 @@ fn refuses_to_export_a_chart_that_generates_secrets() {
         "kind: Secret\nmetadata: {name: tls}\ndata: {tls.key: second}\n",
     );
     assert_snapshot!(world.run(&arguments("values", &[])).assert_exit(65).output(), @"
-    $ mqctl export values prodmq   [exit 65]
+    $ mqctl export prodmq values   [exit 65]
     error: the chart generates new content for `Secret/tls` at each rendering, so each deployment would replace it
     hint: put the generated content into a Secret of your own, and name it under `values`
     see: mqctl explain GENERATED
@@ -205,10 +205,10 @@ fn refuses_to_export_secrets_as_values() {
     let world = World::with_secrets();
     custom::speak(&world, custom::BY_VALUE);
     assert_snapshot!(world.run(&arguments("values", &[])).assert_exit(65).output(), @"
-    $ mqctl export values prodmq   [exit 65]
+    $ mqctl export prodmq values   [exit 65]
     error: profiles/prodmq.yaml: the chart takes the password and the Erlang cookie from its values, and an export must not contain secrets
     hint: under `chart.custom.keys`, name its values for an existing Secret: `passwordSecret` and `cookieSecret`
-    hint: mqctl migrate prodmq --to-chart builtin   # if the chart has no such values
+    hint: mqctl migrate prodmq --chart builtin   # if the chart has no such values
     ");
 }
 

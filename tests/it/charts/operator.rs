@@ -230,7 +230,7 @@ fn refuses_to_turn_a_release_of_the_built_in_chart_into_a_rabbitmq_cluster() {
     $ mqctl upgrade prodmq --yes   [exit 78]
     error: the release `prodmq` already exists with chart `mqctl-rabbitmq-1.1.0`; nothing was changed
     hint: chart: builtin   # in the profile
-    hint: mqctl migrate prodmq --to-chart operator   # after that, to change the chart
+    hint: mqctl migrate prodmq --chart operator   # after that, to change the chart
     see: mqctl explain RELEASE-TAKEN
     ");
 }
@@ -365,15 +365,8 @@ fn init_writes_a_profile_for_the_operator() {
 
 #[test]
 fn migrate_refuses_a_name_whose_service_would_select_the_old_pods() {
-    let run = leaving().run(&[
-        "migrate",
-        "prodmq",
-        "--to-chart",
-        "operator",
-        "--as",
-        "rabbitmq",
-        "--yes",
-    ]);
+    let run =
+        leaving().run(&["migrate", "prodmq", "--chart", "operator", "--as", "rabbitmq", "--yes"]);
     run.assert_unchanged();
     assert!(run.assert_exit(64).stderr.contains("would also send clients to the pods of `prodmq`"));
 }
@@ -383,13 +376,13 @@ fn migrate_installs_the_operator_first() {
     let world = leaving();
     let stderr = "error: the server doesn't have a resource type \"rabbitmqclusters\"";
     world.respond("kubectl * get *rabbitmqclusters*", 1, "", stderr);
-    let migrate = ["migrate", "--to-chart", "operator", "--install-operator"];
+    let migrate = ["migrate", "--chart", "operator", "--install-operator"];
     assert_eq!(steps(&world, &migrate), "kubectl apply; the operator starts");
 }
 
 #[test]
 fn names_the_chart_that_an_export_needs() {
-    let run = running().run(&["export", "flux", "prodmq", "--offline"]).assert_exit(64);
+    let run = running().run(&["export", "prodmq", "flux", "--offline"]).assert_exit(64);
     assert!(run.stderr.contains("mqctl chart export charts/rabbitmq --operator"), "{run}");
 }
 

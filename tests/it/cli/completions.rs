@@ -7,19 +7,16 @@ use clap::ValueEnum as _;
 use insta::assert_snapshot;
 
 use crate::harness::transcript::Transcript;
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
 use crate::program;
 
 #[test]
-fn completes_all_commands_and_flags_in_each_shell() {
+fn prints_a_script_for_each_shell() {
     for shell in clap_complete::Shell::value_variants() {
         let run = World::new().run(&["completions", &shell.to_string()]).assert_exit(0);
         run.assert_unchanged();
         assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
-        for verb in mqctl::app::command().get_subcommands() {
-            assert!(run.stdout.contains(verb.get_name()), "{shell}: {}", verb.get_name());
-        }
-        assert!(run.stdout.contains("dry-run"), "{shell}");
+        assert!(run.stdout.contains("MQCTL_COMPLETE"), "{shell}");
     }
     let run = World::new().run(&["completions", "tcsh"]).assert_exit(64);
     assert!(run.stderr.contains("[possible values: bash, elvish, fish, powershell, zsh]"), "{run}");
@@ -27,11 +24,14 @@ fn completes_all_commands_and_flags_in_each_shell() {
 
 /// Returns the completions of bash for the word at this position.
 fn offered(words: &str, last: usize) -> String {
-    let world = World::new();
+    let world = World::installed();
+    world.write("home/kubeconfig", "current-context: test\ncontexts: [{name: test}]\n");
+    world.profile("staging", PROFILE);
+    symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
     world.write("work/mqctl.bash", &world.run(&["completions", "bash"]).assert_exit(0).stdout);
     let ask = format!(
-        "source mqctl.bash; COMP_WORDS=({words}); COMP_CWORD={last}; \
-         _mqctl mqctl \"${{COMP_WORDS[{last}]}}\" \"${{COMP_WORDS[{last}-1]}}\"; echo \"${{COMPREPLY[*]}}\""
+        "compopt() {{ :; }}; source mqctl.bash; COMP_WORDS=({words}); COMP_CWORD={last}; \
+         _clap_complete_mqctl mqctl \"${{COMP_WORDS[{last}]}}\" \"${{COMP_WORDS[{last}-1]}}\"; echo \"${{COMPREPLY[*]}}\""
     );
     let bash = format!("exec /bin/bash -c '{ask}'");
     let run = world.transcribe(&[], &mut world.shell(&bash, &[])).assert_exit(0);
@@ -44,6 +44,9 @@ fn bash_completes_commands_flags_and_values() {
     assert_eq!(offered("mqctl inst", 1), "install");
     assert_eq!(offered("mqctl delete --pu", 2), "--purge");
     assert_eq!(offered("mqctl status --output js", 3), "json");
+    assert_eq!(offered("mqctl queues list s", 3), "staging");
+    assert_eq!(offered("mqctl status --context t", 3), "test");
+    assert_eq!(offered("mqctl logs prodmq --broker p", 4), "prodmq-0 prodmq-1 prodmq-2");
     assert_eq!(offered("mqctl explain CRED", 2), "CRED-MISMATCH CRED-UNKNOWN CRED-PVC");
 }
 
@@ -119,8 +122,8 @@ fn plugin_is_called_kubectl_mq() {
       kubectl mq delete prodmq --purge                      delete the data; asks for the release name
       kubectl mq delete prodmq --purge --confirm prodmq     delete the data without a prompt
     ");
-    let wrong = plugin(&["instal"]).assert_exit(64);
-    assert!(wrong.stderr.contains("Usage: kubectl mq [OPTIONS] <COMMAND>"), "{wrong}");
+    let wrong = plugin(&["install", "a", "b"]).assert_exit(64);
+    assert!(wrong.stderr.contains("hint: kubectl mq help install"), "{wrong}");
     assert!(
         plugin(&["plan", "prodmq"]).assert_exit(0).stdout.starts_with("test / rabbitmq / prodmq")
     );

@@ -7,11 +7,11 @@ use crate::harness::world::World;
 fn rejects_flags_that_would_be_ignored() {
     let world = World::installed();
     for line in [
-        "connect prodmq --force --exec -- true",
-        "connect prodmq --reveal --exec -- true",
+        "connect prodmq --force -- true",
+        "connect prodmq --reveal -- true",
         "connect prodmq --ui -- true",
-        "export flux prodmq --helm-repository https://charts.example --git-branch next",
-        "export flux prodmq --helm-repository https://charts.example --chart-path charts/mq",
+        "export prodmq flux --helm-repository https://charts.example --git-branch next",
+        "export prodmq flux --helm-repository https://charts.example --chart-path charts/mq",
         "recover prodmq --evidence-only --broker prodmq-0",
         "recover prodmq --abandon --broker prodmq-0",
     ] {

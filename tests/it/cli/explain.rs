@@ -87,6 +87,7 @@ fn lists_all_codes() {
     CHURN                an application opens a connection or a channel for each message
     LOGIN-REFUSED        an application cannot log in
     LINK-DOWN            a shovel or a federation link does not run
+    BACKUP               the last backup is old, or has failed
     BROKER-WARNING       a running broker has logged a known problem
     PVC-PENDING          a claim gets no volume
     DNS                  a broker cannot resolve the name of another broker
@@ -197,10 +198,10 @@ fn searches_the_pages_for_words() {
     assert_eq!(run.stdout.matches("see: mqctl help profile").count(), 1, "{run}");
     assert!(
         world
-            .run(&["explain", "backup"])
+            .run(&["explain", "snapshot"])
             .assert_exit(0)
             .stdout
-            .ends_with("see: mqctl definitions export NAME\n")
+            .ends_with("see: mqctl backup create NAME\n")
     );
     let found = world.run(&["explain", "alarm", "disk", "-o", "json"]).assert_exit(0).json();
     assert_eq!(found["codes"][0]["code"], "DISK-ALARM");
@@ -239,7 +240,15 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         ErrorCode::CredUnknown => return Some(without_secrets(&installed)),
         ErrorCode::VersionStep => changed("image: {tag: 4.0.5-management}"),
         ErrorCode::Immutable => {
-            return Some(upgrade::changed(&upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL));
+            return Some(
+                upgrade::changed(
+                    &upgrade::DEPLOYED.replace(
+                        "{name: data}, spec: {",
+                        "{name: data}, spec: {volumeMode: Block, ",
+                    ),
+                )
+                .run(&INSTALL),
+            );
         }
         ErrorCode::NotWhole => return Some(with_a_missing_member(&upgrade::more_memory())),
         ErrorCode::Unfinished => {

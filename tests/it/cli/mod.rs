@@ -6,6 +6,7 @@ mod escape_sequences;
 mod explain;
 mod explain_pasted;
 pub mod foreign_text;
+mod formats;
 pub mod help;
 pub mod prompts;
 mod screen;

@@ -17,7 +17,7 @@ fn synonyms_lead_to_the_right_command() {
         ("ui", "connect NAME --ui"),
         ("open", "connect NAME --ui"),
         ("exec", "ctl NAME -- status"),
-        ("shell", "connect NAME --exec"),
+        ("shell", "connect NAME --"),
         ("password", "credentials show"),
         ("shrink", "scale"),
     ] {
@@ -29,15 +29,6 @@ fn synonyms_lead_to_the_right_command() {
     }
     let run = world.run(&["credentials", "get"]).assert_exit(64);
     assert!(!run.stderr.contains("mqctl list"), "{run}");
-}
-
-#[test]
-fn definitions_accepts_backup_and_restore() {
-    let world = World::new();
-    for (alias, command) in [("backup", "export"), ("restore", "import")] {
-        let run = world.run(&["definitions", alias, "-h"]).assert_exit(0);
-        assert!(run.stdout.contains(&format!("Usage: mqctl definitions {command} ")), "{run}");
-    }
 }
 
 #[test]

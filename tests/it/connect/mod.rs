@@ -1,4 +1,4 @@
-//! `mqctl connect`: URLs, `--exec`, `--ui` and refusals.
+//! `mqctl connect`: URLs, `-- COMMAND`, `--ui` and refusals.
 
 mod forwarding;
 
@@ -127,7 +127,7 @@ fn exec_passes_the_urls_and_returns_the_exit_code() {
     let sources = "credentials: {erlangCookie: {env: COOKIE}, password: {env: RABBITMQ_PASSWORD}}";
     world.profile("prodmq", &format!("{PROFILE}{sources}\n"));
     let script = "echo $AMQP_URL $AMQPS_URL $RABBITMQ_PASSWORD $COOKIE; exit 42";
-    let args = ["connect", "prodmq", "-vv", "--exec", "--", "/bin/sh", "-c", script];
+    let args = ["connect", "prodmq", "-vv", "--", "/bin/sh", "-c", script];
     let run = world.run_with(("COOKIE", COOKIE), &args).assert_exit(42);
     let url = format!("amqps://user:{PASSWORD}@localhost:PORT");
     assert_eq!(without_ports(&run.stdout), format!("{url} {url} {PASSWORD}\n"));
@@ -138,7 +138,7 @@ fn exec_passes_the_urls_and_returns_the_exit_code() {
 #[test]
 fn exec_inherits_no_url_of_another_cluster() {
     let world = with_ports(&json!([{"name": "amqp", "port": 5672}]));
-    let args = ["connect", "prodmq", "--exec", "--", "/bin/sh", "-c", "echo ${MQTT_URL-unset}"];
+    let args = ["connect", "prodmq", "--", "/bin/sh", "-c", "echo ${MQTT_URL-unset}"];
     assert_eq!(
         world.run_with(("MQTT_URL", "mqtt://other"), &args).assert_exit(0).stdout,
         "unset\n"
@@ -148,10 +148,8 @@ fn exec_inherits_no_url_of_another_cluster() {
 #[test]
 fn exec_passes_sigterm_to_the_command() {
     let world = world();
-    let mut connection = Connection::start(
-        &world,
-        &["--exec", "--", "/bin/sh", "-c", "echo runs; exec /bin/sleep 60"],
-    );
+    let mut connection =
+        Connection::start(&world, &["--", "/bin/sh", "-c", "echo runs; exec /bin/sleep 60"]);
     wait_for_text(&world, "stdout", "runs");
     assert_eq!(connection.signal("TERM"), Some(128 + 15));
 }
@@ -188,7 +186,7 @@ fn says_why_it_cannot_connect() {
     refuses(&with_ports(&json!([])), &[], 78, "has no port for clients");
     let world = with_ports(&json!([{"name": "amqp", "port": 5672}]));
     refuses(&world, &["--ui"], 78, "has no management port");
-    refuses(&world, &["--exec", "--", "client"], 64, "`client`: command not found");
+    refuses(&world, &["--", "client"], 64, "`client`: command not found");
     PODS.iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     refuses(&world, &[], 69, "hint: mqctl doctor prodmq");
 }

@@ -191,7 +191,7 @@ fn deletes_a_binding_only_with_the_name_of_the_release() {
     refused(&world.run(&UPGRADE), 64);
 
     let purge = world.run(&PURGE).assert_exit(0);
-    assert!(purge.output().contains("Secret prodmq-mqctl-users is kept"), "{purge}");
+    assert!(purge.output().contains("  secret/prodmq-mqctl-users"), "{purge}");
     assert_eq!(data(&world, "orders-mq"), Value::Null);
 }
 
@@ -212,16 +212,8 @@ fn connect_passes_login_virtual_host_and_authority() {
     let ports = json!([{"name": "amqps", "port": 5671}, {"name": "mqtt", "port": 1883}]);
     world.object("service.prodmq", &objects::service(&ports));
     let variable = |name| {
-        let run = world.run(&[
-            "connect",
-            "prodmq",
-            "--user",
-            "orders",
-            "--exec",
-            "--",
-            "/usr/bin/printenv",
-            name,
-        ]);
+        let run =
+            world.run(&["connect", "prodmq", "--user", "orders", "--", "/usr/bin/printenv", name]);
         run.assert_exit(0).stdout.trim().to_owned()
     };
 

@@ -54,6 +54,7 @@ fn writes_no_secret_into_a_file_that_git_would_not_ignore() {
 fn shows_and_ignores_the_file_behind_a_link() {
     let world = linked_to("all.secrets.yaml");
     create_empty(&world, "work/docs/all.secrets.yaml");
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let plan = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0);
     assert!(plan.stdout.contains("/docs/all.secrets.yaml"), "{plan}");
 

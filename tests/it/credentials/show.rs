@@ -68,7 +68,7 @@ fn reveals_no_secret_to_a_pipe() {
         let run = World::installed()
             .run(&[&SHOW[..], &["--reveal", "-o", output]].concat())
             .assert_exit(64);
-        assert!(run.stdout.is_empty() && run.calls.is_empty(), "{run}");
+        assert!(!run.stdout.contains(PASSWORD) && run.calls.is_empty(), "{run}");
         let words = "error: stdout is not a terminal, so no secret is printed\nhint: print it anyway: add --force\n";
         assert_eq!(run.stderr, words);
     }

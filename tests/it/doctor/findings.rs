@@ -389,7 +389,7 @@ fn warns_about_an_unavailable_image_of_running_brokers() {
     };
     let mut cached = recorded("healthy-mnesia");
     image(&mut cached, 0);
-    assert!(cached.page().contains(" --to-chart builtin"), "{}", cached.page());
+    assert!(cached.page().contains(" --chart builtin"), "{}", cached.page());
     let mut gone = recorded("healthy-mnesia");
     for n in 0..3 {
         image(&mut gone, n);

@@ -50,7 +50,7 @@ fn finds_the_force_boot_setting_in_the_statefulset() {
     assert_eq!(bitnami("no").codes(), [], "its image asks the variable");
 }
 
-/// Adds the command that `force-boot --via statefulset` uses for one of the pods.
+/// Adds the command that `force-boot --method statefulset` uses for one of the pods.
 fn by_us(scenario: &mut Scenario) {
     let forced = "if [ \"$(hostname)\" = rmq-1 ] && ! [ -e /tmp/mqctl-forced ]; then rabbitmqctl force_boot \
         && touch /tmp/mqctl-forced; fi; exec \"$@\"";

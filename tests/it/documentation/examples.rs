@@ -15,7 +15,8 @@ use crate::program::{self, REPOSITORY};
 use crate::shown::{CONTEXT, HOME, Page, Stop};
 
 /// These pages have their own tests.
-const TESTED_ELSEWHERE: [&str; 6] = [
+const TESTED_ELSEWHERE: [&str; 7] = [
+    "docs/secrets-in-git.md",
     "docs/backup-restore.md",
     "docs/throughput.md",
     "docs/tour.md",

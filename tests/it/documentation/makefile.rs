@@ -139,7 +139,7 @@ fn meanwhile(world: &World, family: &Family, stop: &Stop, first: bool) {
             world.write("chart/statefulset.prodmq", &of(3, &set(family, "Parallel").to_string()));
             world.object("next", &json!({"manifest": in_parallel()}));
         }
-        "mqctl migrate prodmq --to-chart builtin --dry-run" => {
+        "mqctl migrate prodmq --chart builtin --dry-run" => {
             // The built-in chart renders by itself.
             world.remove("cluster/next");
             migrate::to_be_left(world);

@@ -51,8 +51,9 @@ fn links_lead_to_files_and_headings() {
 
 #[test]
 fn index_links_to_every_page() {
-    let index = Page::read("docs/README.md");
-    for file in all_pages().iter().filter(|file| !file.ends_with("README.md")) {
+    let index = Page::read("docs/SUMMARY.md");
+    let is_chapter = |file: &str| file != "README.md" && file != "docs/SUMMARY.md";
+    for file in all_pages().iter().filter(|file| is_chapter(file)) {
         assert!(links(&index).any(|link| format!("docs/{link}") == *file), "{file}");
     }
 }

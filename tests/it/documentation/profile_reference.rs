@@ -46,8 +46,10 @@ fn type_name(field: &Value) -> String {
 fn rows(mapping: &Value, prefix: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for (key, field) in mapping["properties"].as_object().into_iter().flatten() {
-        let is_required =
-            mapping["required"].as_array().is_some_and(|keys| keys.iter().any(|name| name == key));
+        let is_required = mapping["required"]
+            .as_array()
+            .or(mapping["anyOf"][0]["required"].as_array())
+            .is_some_and(|keys| keys.iter().any(|name| name == key));
         let default = if is_required { "required".into() } else { as_code(&field["default"]) };
         let (kind, example) = (type_name(field), as_code(&field["examples"][0]));
         let meaning = field["description"]

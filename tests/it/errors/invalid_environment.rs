@@ -27,7 +27,7 @@ fn rejects_invalid_timeouts() {
 #[test]
 fn rejects_invalid_values_in_environment_variables() {
     for (name, value, words) in [
-        ("MQCTL_OUTPUT", "yaml", "invalid value 'yaml' for '--output <OUTPUT>'"),
+        ("MQCTL_OUTPUT", "xml", "invalid value 'xml' for '--output <OUTPUT>'"),
         ("MQCTL_COLOR", "red", "invalid value 'red' for '--color <COLOR>'"),
         ("MQCTL_VERBOSE", "lots", "invalid value 'lots' for '--verbose...'"),
         ("MQCTL_NAMESPACE", "Rabbit MQ", "`--namespace`: expected 1 to 63 of a-z, 0-9 and `-`"),

@@ -311,12 +311,3 @@ fn plan_mentions_reused_volumes() {
     ");
     world.run(&INSTALL).assert_exit(0);
 }
-
-#[test]
-fn rejects_storage_changes_of_an_existing_statefulset() {
-    let said = refused(
-        &crate::upgrade::changed(&crate::upgrade::DEPLOYED.replace("8Gi", "16Gi")).run(&INSTALL),
-        78,
-    );
-    assert!(said.contains("hint: mqctl upgrade prodmq --recreate-statefulset"), "{said}");
-}

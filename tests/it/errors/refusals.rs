@@ -325,7 +325,7 @@ fn rejects_contradicting_arguments() {
         (&["install", "prodmq", "--force"][..], "unexpected argument '--force' found"),
         (&["statu", "prodmq"], "'status'"),
         (&["install", "prodmq", "--timeout", "soon"], "expected a time such as 10m, 90s or 1h30m"),
-        (&["install", "prodmq", "-o", "yaml"], "[possible values: text, json]"),
+        (&["install", "prodmq", "-o", "xml"], "[possible values: text, json, yaml]"),
         (&["credentials", "show", "prodmq", "--force"], "--reveal"),
         (&[], "Usage: mqctl"),
         (&["delete"], "no profile name given"),
@@ -338,8 +338,8 @@ fn rejects_contradicting_arguments() {
 
 #[test]
 fn reads_flags_from_environment_variables() {
-    let run = World::new().run_with(("MQCTL_OUTPUT", "yaml"), &["plan", "prodmq"]);
-    assert!(refused(&run, 64).contains("invalid value 'yaml'"));
+    let run = World::new().run_with(("MQCTL_OUTPUT", "xml"), &["plan", "prodmq"]);
+    assert!(refused(&run, 64).contains("invalid value 'xml'"));
     World::new().run_with(("MQCTL_YES", "true"), &["install", "prodmq"]).assert_exit(0);
     let run = World::new().run_with(("MQCTL_DRY_RUN", "true"), &INSTALL).assert_exit(0);
     run.assert_unchanged();

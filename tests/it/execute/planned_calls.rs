@@ -22,7 +22,7 @@ fn json_contains_every_call_that_the_run_makes() {
         (installed(), &["restart", "prodmq"]),
         (installed(), &["credentials", "rotate", "prodmq"]),
         (installed(), &["credentials", "rotate", "prodmq", "--cookie"]),
-        (leaving(), &["migrate", "prodmq", "--to-chart", "builtin"]),
+        (leaving(), &["migrate", "prodmq", "--chart", "builtin"]),
         (one_volume_lost(), &["recover", "prodmq", "--strategy", "forget"]),
         (majority_lost(), &["recover", "prodmq", "--strategy", "khepri-standalone"]),
     ];

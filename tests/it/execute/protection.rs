@@ -38,7 +38,7 @@ fn an_upgrade_with_the_copy_keeps_the_protection() {
     let world = with_unprotected_copy();
 
     let run = world.run(&["upgrade", "copy", "--yes"]).assert_exit(0);
-    assert!(run.stderr.contains("is protected, although this profile does not say so"), "{run}");
+    assert!(run.stdout.contains("is protected, although this profile does not say so"), "{run}");
     world.run(&PURGE).assert_exit(64).assert_unchanged();
 }
 

@@ -130,7 +130,7 @@ fn delete_keeps_the_service_and_purge_removes_it() {
 
       1  changes   Service prodmq-external          deleted with its address; external clients lose their access
       2  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
-      3  DESTROYS  Secret prodmq-mqctl-credentials  the secrets file beside the profile is kept
+      3  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
 
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
     ");
@@ -215,18 +215,13 @@ fn explains_each_rejection() {
     ");
     assert_snapshot!(refused(World::installed(), &["--port", "ampq"], 64), @"
     $ mqctl expose prodmq --port ampq   [exit 64]
-    error: invalid value 'ampq' for '--port <PORT>'
-      [possible values: amqp, amqps, management, management-tls, prometheus, stream, streams, mqtt, mqtts, stomp, stomps, web-mqtt, web-stomp, web-mqtt-tls, web-stomp-tls]
-
-      tip: a similar value exists: 'amqp'
-
-    For more information, try '--help'.
+    error: invalid value 'ampq' for '--port <PORT>' [possible values: amqp, amqps, management, management-tls, prometheus, stream, streams, mqtt, mqtts, stomp, stomps, web-mqtt, web-stomp, web-mqtt-tls, web-stomp-tls]
+    hint: a similar value exists: 'amqp'
     ");
-    assert_snapshot!(refused(World::installed(), &["--source-range", "10.0.0.1"], 64), @r"
+    assert_snapshot!(refused(World::installed(), &["--source-range", "10.0.0.1"], 64), @"
     $ mqctl expose prodmq --source-range 10.0.0.1   [exit 64]
     error: invalid value '10.0.0.1' for '--source-range <NETWORK>': expected a network such as 192.168.0.0/16; write a single address with /32
-
-    For more information, try '--help'.
+    hint: mqctl help expose
     ");
     let world = World::installed();
     let denied = r#"{"spec":{"resourceAttributes":{"verb":"patch","resource":"services"}},"status":{"allowed":false}}"#;

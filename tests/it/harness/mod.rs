@@ -2,6 +2,7 @@
 
 pub mod abbreviations;
 pub mod objects;
+mod output_schema;
 pub mod plain_helm;
 pub mod transcript;
 pub mod world;

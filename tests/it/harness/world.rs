@@ -262,6 +262,7 @@ impl World {
     pub fn transcribe(&self, args: &[&str], command: &mut Command) -> Transcript {
         let before = self.files();
         let output = command.stdin(Stdio::null()).output().unwrap();
+        crate::harness::output_schema::assert_matches(&output.stdout);
         let transcript = Transcript {
             line: format!("mqctl {}", shell_words::join(args)),
             code: output.status.code(),

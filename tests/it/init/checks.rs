@@ -160,11 +160,3 @@ fn requires_yes_without_a_terminal() {
         "{run}"
     );
 }
-
-#[test]
-fn rejects_a_context_that_contradicts_the_flag() {
-    let run = world()
-        .run(&["init", "prodmq", "--yes", "--kube-context", "a", "--context", "b"])
-        .assert_exit(78);
-    run.assert_unchanged();
-}

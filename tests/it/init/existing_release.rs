@@ -125,7 +125,7 @@ fn names_the_dependency_of_a_wrapper_chart() {
     `prodmq` exists in namespace `rabbitmq`; reading its settings
     error: `prodmq` uses chart `rabbitmq-16.0.16`, which has RabbitMQ as its dependency `mq`, so its settings cannot be imported; nothing was changed
     hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --to-chart builtin --as prodmq-new   # moves it to a release with a profile
+    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
     ");
 }
 
@@ -139,7 +139,7 @@ fn refuses_a_stateful_set_without_helm() {
     `prodmq` exists in namespace `rabbitmq`; reading its settings
     error: `prodmq` is a StatefulSet without a Helm release, so its settings cannot be imported; nothing was changed
     hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --to-chart builtin --as prodmq-new   # moves it to a release with a profile
+    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
     ");
 }
 

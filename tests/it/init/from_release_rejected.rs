@@ -68,7 +68,7 @@ fn rejects_a_cluster_of_the_operator() {
     assert_snapshot!(refused(&world, &STABLE, 78), @"
     error: `prodmq` is a RabbitmqCluster that mqctl has not created, so its settings cannot be imported; nothing was changed
     hint: mqctl doctor prodmq -n rabbitmq   # needs no profile, like status and recover
-    hint: mqctl migrate prodmq -n rabbitmq --to-chart builtin --as prodmq-new   # moves it to a release with a profile
+    hint: mqctl migrate prodmq -n rabbitmq --chart builtin --as prodmq-new   # moves it to a release with a profile
     ");
     // The same by a chart of somebody's.
     let world = bare(&stable());
@@ -212,9 +212,9 @@ fn keeps_an_existing_profile_with_other_content() {
         ),
         "{said}"
     );
-    assert!(said.contains("add --force to replace it"), "{said}");
+    assert!(said.contains("add --replace to replace it"), "{said}");
     assert_eq!(text(&world, FILE), before);
-    world.run(&[&STABLE[..], &["--force"]].concat()).assert_exit(0);
+    world.run(&[&STABLE[..], &["--replace"]].concat()).assert_exit(0);
     assert!(text(&world, FILE).contains("stable-like"));
 }
 

@@ -117,6 +117,8 @@ fn creates_a_profile_from_flags() {
     #   sourceRanges: [10.0.0.0/8]       # networks that may connect
     # definitions: definitions.json      # users, queues and policies to import
     # values: {}                         # other values of the chart
+    # backup: {repository: ../backups}   # a folder or a restic repository for backups
+    # doctor: {ignoreQueues: []}         # queues that may fill up without a warning
     # timeouts:                          # how long mqctl waits
     #   install: 10m                     # for Helm
     #   boot: 10m                        # until the started brokers form one cluster
@@ -213,7 +215,7 @@ fn keeps_an_existing_profile_with_other_content() {
     -replicas: 5
     -values:
     -  erlangArguments: +S 1:1
-    hint: add --force to replace it
+    hint: add --replace to replace it
     hint: mqctl inspect prodmq   # shows its settings
     ");
     let run = world.run(&["init", "prodmq", "--dry-run"]).assert_exit(0);
@@ -242,15 +244,15 @@ fn keeps_an_existing_profile_with_other_content() {
 #[test]
 fn force_replaces_the_profile_after_consent() {
     let world = with_other();
-    let run = world.run(&["init", "prodmq", "--force"]).assert_exit(64);
+    let run = world.run(&["init", "prodmq", "--replace"]).assert_exit(64);
     run.assert_unchanged();
     assert!(
         run.stderr.contains("hint: check the plan with --dry-run, then confirm with --yes"),
         "{run}"
     );
-    let run = world.run(&["init", "prodmq", "--force", "--yes"]).assert_exit(0);
+    let run = world.run(&["init", "prodmq", "--replace", "--yes"]).assert_exit(0);
     assert_snapshot!(run.output(), @"
-    $ mqctl init prodmq --force --yes   [exit 0]
+    $ mqctl init prodmq --replace --yes   [exit 0]
     profiles/prodmq.yaml is written.   mqctl plan prodmq     mqctl install prodmq
     test/rabbitmq/prodmq: init: 4 to change, 0 to destroy
     --- profiles/prodmq.yaml
@@ -293,10 +295,10 @@ fn does_not_print_an_invalid_profile() {
     assert_snapshot!(run.output(), @"
     $ mqctl init prodmq --yes   [exit 64]
     error: `profiles/prodmq.yaml` already exists and is invalid; nothing was changed
-    hint: add --force to replace it
+    hint: add --replace to replace it
     hint: mqctl inspect prodmq   # shows its errors
     ");
-    let run = world.run(&["init", "prodmq", "--yes", "--force", "-vv"]).assert_exit(0);
+    let run = world.run(&["init", "prodmq", "--yes", "--replace", "-vv"]).assert_exit(0);
     assert!(!run.to_string().contains(objects::PASSWORD), "{run}");
 }
 
@@ -364,10 +366,10 @@ fn creates_the_namespace_only_if_missing_and_requested() {
 fn writes_the_profile_to_a_custom_path() {
     let world = world();
     let run = world
-        .run(&["init", "--profile", "mq/shop.yaml", "--yes", "--kube-context", "test"])
+        .run(&["init", "--profile", "mq/shop.yaml", "--yes", "--context", "test"])
         .assert_exit(0);
-    assert_snapshot!(run.output(), @r"
-    $ mqctl init --profile mq/shop.yaml --yes --kube-context test   [exit 0]
+    assert_snapshot!(run.output(), @"
+    $ mqctl init --profile mq/shop.yaml --yes --context test   [exit 0]
     mq/shop.yaml is written.   mqctl plan --profile mq/shop.yaml     mqctl install --profile mq/shop.yaml
     test/rabbitmq/shop: init: 4 to change, 0 to destroy
        0.0s mq/shop.yaml written

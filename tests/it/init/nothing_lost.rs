@@ -115,7 +115,7 @@ fn replaces_a_secret_value_in_the_cluster_only_with_the_name_of_the_release() {
 
 #[test]
 fn refuses_to_export_secret_values() {
-    let run = imported(&with_secret_values()).run(&["export", "values", "prodmq"]).assert_exit(65);
+    let run = imported(&with_secret_values()).run(&["export", "prodmq", "values"]).assert_exit(65);
     assert!(run.stderr.contains("an export must not contain secrets"), "{run}");
 }
 

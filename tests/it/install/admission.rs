@@ -142,8 +142,7 @@ fn prints_the_address_of_the_enabled_listener() {
 
 #[test]
 fn rejects_a_migration_without_a_plain_listener() {
-    let run =
-        with_tls().run(&["migrate", "prodmq", "--to-chart", "builtin", "--yes"]).assert_exit(78);
+    let run = with_tls().run(&["migrate", "prodmq", "--chart", "builtin", "--yes"]).assert_exit(78);
     run.assert_unchanged();
     assert!(
         run.stderr.contains(

@@ -99,8 +99,17 @@ fn only_waits_if_pods_are_starting() {
 }
 
 #[test]
-fn restores_a_lost_secrets_file_from_the_cluster() {
+fn a_fresh_checkout_changes_nothing() {
     let world = World::installed();
+    world.remove(SECRETS_FILE);
+    world.run(&["plan", "prodmq", "--detailed-exitcode"]).assert_exit(0);
+    world.run(&AGAIN).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn a_reinstall_restores_a_lost_secrets_file_from_the_cluster() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     world.remove(SECRETS_FILE);
     let run = world.run(&AGAIN).assert_exit(0);
     assert_eq!(run.wrote.last().unwrap(), "work/profiles/prodmq.secrets.yaml (600)");
@@ -110,11 +119,12 @@ fn restores_a_lost_secrets_file_from_the_cluster() {
         "{kept}"
     );
     assert_snapshot!(abbreviate(&run.stderr), @"
-    test/rabbitmq/prodmq: install: 2 to change, 0 to destroy
+    test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
        0.0s prodmq.secrets.yaml written
-       0.0s helm release upgraded
+       0.0s helm release installed
        0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
+       0.0s no queue has too few members
        0.0s the release matches the profile
     ");
 }

@@ -61,7 +61,12 @@ fn purge_deletes_volumes_and_secret() {
     );
     assert_snapshot!(run.output(), @"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
-    purged. Profile and secrets file are kept: mqctl install prodmq creates an empty cluster with the same credentials.
+    purged. These stay:
+      namespace rabbitmq
+      profiles/prodmq.secrets.yaml
+      profiles/prodmq.yaml
+      saved definitions, with password hashes, in ~/home/.local/state/mqctl/prodmq
+    delete them too: mqctl delete prodmq --purge --everything
     test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
        0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s shutdown announced
@@ -91,7 +96,7 @@ fn dry_run_lists_what_a_purge_deletes() {
       5  changes   stop prodmq-0                    last, so that it has the newest metadata
       6  changes   helm uninstall                   deletes StatefulSet, Services, ConfigMap
       7  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
-      8  DESTROYS  Secret prodmq-mqctl-credentials  the secrets file beside the profile is kept
+      8  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
     ");
 }
 

@@ -87,8 +87,9 @@ fn rebuild_names_the_lost_messages_and_needs_the_release_name() {
      12  changes   finish the rebuild
      13  reads     compare with profile  version, settings, plugins, volume size and address
 
+    warning: only a backup can undo this; make one first: mqctl backup create prodmq --repository backups
     warning: RabbitMQ does not export queues that do not run; declare them and their bindings again after an import: queue `/ stuck`
-    1219 messages will be lost, and an unknown number in 2 queues
+    1,219 messages will be lost, and an unknown number in 2 queues
           1212  orders
              4  bills
        unknown  events (a stream)

@@ -132,7 +132,7 @@ fn all_commands_handle_a_stopped_cluster() {
         &["credentials", "rotate", "prodmq", "--yes"],
         &["credentials", "rotate", "prodmq", "--cookie", "--yes"],
         &["expose", "prodmq", "--yes"],
-        &["migrate", "prodmq", "--to-chart", "operator", "--yes"],
+        &["migrate", "prodmq", "--chart", "operator", "--yes"],
     ];
     for args in others {
         let run = world.run(args).assert_exit(78);
@@ -160,7 +160,7 @@ fn rejects_commands_that_need_a_running_broker() {
     let world = scaled_to_zero();
     let commands = [
         &["expose", "prodmq", "--yes"][..],
-        &["migrate", "prodmq", "--to-chart", "operator", "--yes"],
+        &["migrate", "prodmq", "--chart", "operator", "--yes"],
         &["credentials", "rotate", "prodmq", "--yes"],
     ];
     for args in commands {

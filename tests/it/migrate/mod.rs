@@ -16,7 +16,7 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::World;
 use crate::lifecycle::restart::counted;
 
-pub const MOVE: [&str; 5] = ["migrate", "prodmq", "--to-chart", "builtin", "--yes"];
+pub const MOVE: [&str; 5] = ["migrate", "prodmq", "--chart", "builtin", "--yes"];
 pub const RETIRE: [&str; 4] = ["migrate", "prodmq", "--retire", "--yes"];
 const NEW_PODS: [&str; 3] = ["prodmq-next-0", "prodmq-next-1", "prodmq-next-2"];
 pub const QUEUES: [(&str, &str); 2] = [("orders", "quorum"), ("bills", "classic")];
@@ -143,14 +143,13 @@ fn said(run: &Transcript) -> String {
 #[test]
 fn plan_explains_the_reason_and_the_message_transfer() {
     let world = leaving();
-    let run =
-        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
+    let run = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(said(&run), @"
-    $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
+    $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
     test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
 
-      1  reads     count messages                        prodmq: 2 queues, 10000 messages, 0 clients
+      1  reads     count messages                        prodmq: 2 queues, 10,000 messages, 0 clients
       2  changes   profiles/.gitignore                   keeps *.secrets.yaml out of Git
       3  changes   profiles/prodmq-next.yaml             new; explains every field, with defaults commented out
       4  changes   Secret prodmq-next-mqctl-credentials  cookie and password from prodmq-next.secrets.yaml
@@ -179,11 +178,11 @@ fn moves_and_counts_all_messages() {
     let run = world.run(&MOVE).assert_exit(0);
     without_secrets(&run);
     assert_snapshot!(said(&run), @"
-    $ mqctl migrate prodmq --to-chart builtin --yes   [exit 0]
+    $ mqctl migrate prodmq --chart builtin --yes   [exit 0]
     prodmq-next has all messages of prodmq.   amqp://user@prodmq-next.rabbitmq.svc:5672
     to stop prodmq and keep its volumes: mqctl migrate prodmq --retire
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
-       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
        0.0s messages counted
        0.0s profiles/.gitignore written
        0.0s profiles/prodmq-next.yaml written
@@ -200,7 +199,7 @@ fn moves_and_counts_all_messages() {
        0.0s definitions imported and verified
        0.0s 2 shovels created
        0.0s 0 messages of 10000 left
-       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10000 messages
+       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10,000 messages
        0.0s prodmq has no messages left
        0.0s shovels deleted
     ");
@@ -247,7 +246,7 @@ fn moves_and_counts_all_messages() {
     let again = world.run(&MOVE).assert_exit(0);
     again.assert_unchanged();
     assert_snapshot!(said(&again), @"
-    $ mqctl migrate prodmq --to-chart builtin --yes   [exit 0]
+    $ mqctl migrate prodmq --chart builtin --yes   [exit 0]
     test / rabbitmq / prodmq-next     nothing to move: prodmq has no messages and no clients.   mqctl migrate prodmq --retire
     ");
 }
@@ -297,7 +296,7 @@ fn reports_queues_missing_in_the_new_cluster() {
     let run = world.run(&MOVE).assert_exit(3);
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
-       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
        0.0s messages counted
        0.0s profiles/.gitignore written
        0.0s profiles/prodmq-next.yaml written
@@ -314,16 +313,16 @@ fn reports_queues_missing_in_the_new_cluster() {
        0.0s definitions imported and verified
        0.0s 2 shovels created
        0.0s 0 messages of 10000 left
-       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 1 queue with 6000 messages
+       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 1 queue with 6,000 messages
        0.0s prodmq has no messages left
        0.0s shovels deleted
     warning: 1 queue missing in the new cluster: / bills
-    warning: 10000 messages before, 6000 now
+    warning: 10,000 messages before, 6,000 now
     ");
     let world = leaving();
     world.object("prodmq-next.moved", &with_shovels(inventory(&QUEUES, &[6000, 3999])));
     let run = world.run(&MOVE).assert_exit(3);
-    assert!(run.stderr.contains("warning: 10000 messages before, 9999 now"), "{run}");
+    assert!(run.stderr.contains("warning: 10,000 messages before, 9,999 now"), "{run}");
     let served = leaving();
     served.object(
         "prodmq-next.moved",
@@ -338,8 +337,7 @@ fn warns_about_streams_and_transient_messages() {
     let mut old = inventory(&[("orders", "quorum"), ("audit", "stream")], &[3, 0]);
     (old["transientMessages"], old["otherLinks"]) = (json!(12), json!(1));
     world.object("inventory.prodmq", &old);
-    let run =
-        world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]).assert_exit(0);
+    let run = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]).assert_exit(0);
     assert_snapshot!(warnings(&run), @"
     warning: streams are not moved: / audit; let their consumers finish in prodmq, or publish the data again in prodmq-next
     warning: 12 messages in transient or exclusive queues are not moved
@@ -355,7 +353,7 @@ fn keeps_the_shovels_while_clients_are_connected() {
     assert!(!run.calls.iter().any(|call| call.stdin.contains("parameters:clear")), "{run}");
     assert_snapshot!(abbreviate(&run.stderr), @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
-       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
        0.0s messages counted
        0.0s profiles/.gitignore written
        0.0s profiles/prodmq-next.yaml written
@@ -372,7 +370,7 @@ fn keeps_the_shovels_while_clients_are_connected() {
        0.0s definitions imported and verified
        0.0s 2 shovels created
        0.0s 0 messages of 10000 left
-       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10000 messages
+       0.0s now: prodmq has 2 queues with 0 messages, prodmq-next has 2 queues with 10,000 messages
        0.0s prodmq has no messages left
     error: migrate: delete the shovels: all messages of `prodmq` are in `prodmq-next`, but 7 clients are still connected to `prodmq`: 10.1.2.1:4711 (user shop), 10.1.2.2:4711 (user shop), 10.1.2.3:4711 (user shop), 10.1.2.4:4711 (user shop), 10.1.2.5:4711 (user shop), …; the shovels continue to move new messages
     hint: point the clients to amqp://user@prodmq-next.rabbitmq.svc:5672, then run the same command again
@@ -404,7 +402,7 @@ fn stops_waiting_for_messages_at_the_timeout() {
     let run = world.run(&[&MOVE[..], &["--timeout", "1s"]].concat()).assert_exit(75);
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq-next: migrate: 9 to change, 0 to destroy
-       0.0s before: prodmq has 2 queues with 10000 messages, prodmq-next has 0 queues with 0 messages
+       0.0s before: prodmq has 2 queues with 10,000 messages, prodmq-next has 0 queues with 0 messages
        0.0s messages counted
        0.0s profiles/.gitignore written
        0.0s profiles/prodmq-next.yaml written

@@ -132,19 +132,19 @@ fn rejects_queue_types_that_the_new_release_cannot_have() {
     ];
     runs.iter().for_each(Transcript::assert_unchanged);
     assert_snapshot!(runs.map(|run| run.output()).join("\n"), @"
-    $ mqctl migrate prodmq --to-chart builtin --yes   [exit 78]
+    $ mqctl migrate prodmq --chart builtin --yes   [exit 78]
     error: RabbitMQ 4 has no mirrored queues, but policies ask for them: / mirror; nothing was changed
     hint: add --queues quorum to turn them into quorum queues
 
-    $ mqctl migrate prodmq --to-chart builtin --yes --queues quorum --image-tag 3.10.8-management   [exit 78]
+    $ mqctl migrate prodmq --chart builtin --yes --queues quorum --image-tag 3.10.8-management   [exit 78]
     error: --queues quorum needs RabbitMQ 3.12 or newer in `prodmq-next`, not 3.10.8-management; nothing was changed
     hint: choose a newer version: --image-tag 4.3.6-management
 
-    $ mqctl migrate prodmq --to-chart builtin --yes --queues quorum   [exit 78]
+    $ mqctl migrate prodmq --chart builtin --yes --queues quorum   [exit 78]
     error: `prodmq-next` has these queues as classic queues already: / bills; nothing was changed
     hint: omit --queues: a queue cannot change its type
 
-    $ mqctl migrate prodmq --to-chart builtin --yes --image-tag 4.0.5-management   [exit 64]
+    $ mqctl migrate prodmq --chart builtin --yes --image-tag 4.0.5-management   [exit 64]
     error: `profiles/prodmq-next.yaml` has the image tag 4.3.6-management, not 4.0.5-management; nothing was changed
     hint: change the profile, or omit --image-tag
     ");

@@ -18,7 +18,7 @@ fn rejects_retiring_without_a_completed_migration() {
     assert_snapshot!(refused(&leaving()), @"
     $ mqctl migrate prodmq --retire --yes   [exit 78]
     error: `prodmq` was not migrated, so it cannot be retired; nothing was changed
-    hint: mqctl migrate prodmq --to-chart builtin   # migrate it first
+    hint: mqctl migrate prodmq --chart builtin   # migrate it first
     ");
     let world = moved();
     world.object("inventory.prodmq", &inventory(&QUEUES, &[0, 3]));
@@ -125,7 +125,7 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
         json!({"chart": "builtin", "values": {"defaultQueueType": "classic"}})
     );
     let beside = world
-        .run(&["migrate", "prodmq", "--to-chart", "builtin", "--as", "prodmq-next", "--dry-run"])
+        .run(&["migrate", "prodmq", "--chart", "builtin", "--as", "prodmq-next", "--dry-run"])
         .assert_exit(0);
     assert!(beside.stdout.contains("profiles/prodmq-next.yaml"), "{beside}");
 }
@@ -138,29 +138,28 @@ fn rejects_impossible_migrations() {
         run.assert_unchanged();
         run.stderr
     };
-    assert!(refused(64, &["--to-chart", "cloudpirates"]).contains("builtin, operator"));
-    assert_snapshot!(refused(64, &["--to-chart", "builtin", "--as", "prodmq"]), @"
+    assert!(refused(64, &["--chart", "cloudpirates"]).contains("builtin, operator"));
+    assert_snapshot!(refused(64, &["--chart", "builtin", "--as", "prodmq"]), @"
     error: `--as`: `prodmq` cannot be the name of the new profile: the old release has this name; nothing was changed
-    hint: mqctl migrate prodmq --to-chart builtin --as NEW
+    hint: mqctl migrate prodmq --chart builtin --as NEW
     ");
     assert_snapshot!(refused(64, &[]), @"
-    error: --to-chart is required to start a migration of `prodmq`; nothing was changed
-    hint: mqctl migrate prodmq --to-chart builtin
+    error: --chart is required to start a migration of `prodmq`; nothing was changed
+    hint: mqctl migrate prodmq --chart builtin
     ");
     world.profile("other", "format: 1\nnamespace: rabbitmq\n");
-    assert_snapshot!(refused(65, &["--to-chart", "builtin", "--as", "other"]), @r#"
+    assert_snapshot!(refused(65, &["--chart", "builtin", "--as", "other"]), @r#"
     error: `profiles/other.yaml`: `values.plugins` lacks the plugin rabbitmq_shovel, which moves the messages; nothing was changed
     hint: in the profile: values: {"plugins":["rabbitmq_management","rabbitmq_prometheus","rabbitmq_shovel"]}
     "#);
     world.profile("other", "format: 1\nnamespace: rabbitmq\nplugins: [rabbitmq_mqtt]\n");
     assert!(
-        refused(65, &["--to-chart", "builtin", "--as", "other"])
+        refused(65, &["--chart", "builtin", "--as", "other"])
             .contains("add rabbitmq_shovel to `plugins`")
     );
     world.profile("far", "format: 1\nnamespace: elsewhere\n");
     assert!(
-        refused(64, &["--to-chart", "builtin", "--as", "far"])
-            .contains("is in namespace `elsewhere`")
+        refused(64, &["--chart", "builtin", "--as", "far"]).contains("is in namespace `elsewhere`")
     );
     world.write(
         "work/profiles/prodmq-next.secrets.yaml",
@@ -168,7 +167,7 @@ fn rejects_impossible_migrations() {
     );
     let file = world.path("work/profiles/prodmq-next.secrets.yaml");
     std::fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
-    assert_snapshot!(refused(78, &["--to-chart", "builtin"]), @"
+    assert_snapshot!(refused(78, &["--chart", "builtin"]), @"
     error: the Erlang cookie of `prodmq-next` differs from that of the old release; nothing was changed
     hint: move profiles/prodmq-next.secrets.yaml away: mqctl writes it with the old credentials
     ");

@@ -30,9 +30,9 @@ fn read(world: &World, file: &str) -> String {
 #[test]
 fn takes_the_settings_and_the_password_from_the_cluster() {
     let world = written_by_hand();
-    let plan = world.run(&["migrate", "prodmq", "--to-chart", "builtin", "--dry-run"]);
+    let plan = world.run(&["migrate", "prodmq", "--chart", "builtin", "--dry-run"]);
     assert_snapshot!(said(&plan.assert_exit(0)), @"
-    $ mqctl migrate prodmq --to-chart builtin --dry-run   [exit 0]
+    $ mqctl migrate prodmq --chart builtin --dry-run   [exit 0]
     test / rabbitmq / prodmq-next     migrate from prodmq: builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi standard
 
       1  reads     count messages                        prodmq: 2 queues, 10,000 messages, 0 clients
@@ -144,7 +144,7 @@ fn converts_queues_within_the_builtin_chart() {
     assert_snapshot!(world.run(&MOVE).assert_exit(64).stderr, @"
     error: `prodmq` already uses this chart: builtin 1.1.0; nothing was changed
     hint: to change its settings, edit the profile, then: mqctl upgrade prodmq
-    hint: mqctl migrate prodmq --to-chart builtin --as prodmq-next   # moves to a second release
+    hint: mqctl migrate prodmq --chart builtin --as prodmq-next   # moves to a second release
     ");
 
     let options = ["--as", "prodmq-next", "--queues", "quorum", "--dry-run"];

@@ -84,7 +84,7 @@ pub fn told(world: &World) -> String {
         writeln!(told, "{verb} [exit {}]", run.code.unwrap()).unwrap();
         rows(&run).iter().chain(&refusal(&run)).for_each(|line| writeln!(told, "{line}").unwrap());
         let json = world.run(&[verb, "prodmq", "-o", "json"]);
-        if !json.stdout.is_empty() {
+        if json.json()["kind"] != "Error" {
             writeln!(told, "json: {}", in_json(&json.json()["drift"])).unwrap();
         }
     }

@@ -212,7 +212,7 @@ fn reports_values_that_helm_rejects() {
     looked_only(&run);
     assert_snapshot!(run.stderr, @"
     error: profiles/prodmq.yaml: the chart rejects these settings: `helm template`: - at '/terminationGracePeriodSeconds': minimum: got 10, want 90
-    hint: mqctl inspect --chart   # lists the possible `values`
+    hint: mqctl chart values   # lists the possible `values`
     ");
     assert!(
         run.stdout
@@ -224,12 +224,12 @@ fn reports_values_that_helm_rejects() {
 #[test]
 fn shows_the_values_of_the_chart() {
     let world = World::new();
-    let run = world.run(&["inspect", "--chart"]).assert_exit(0);
+    let run = world.run(&["chart", "values"]).assert_exit(0);
     run.assert_unchanged();
     assert!(run.calls.is_empty(), "{run}");
     let values = include_str!("../../../src/chart/builtin/values.yaml");
     assert_eq!(run.stdout, format!("# builtin 1.1.0, digest CHART\n{values}"));
-    let json = world.run(&["inspect", "--chart", "-o", "json"]).assert_exit(0).json();
+    let json = world.run(&["chart", "values", "-o", "json"]).assert_exit(0).json();
     assert_eq!(json["chart"], json!({"ref": "builtin", "version": "1.1.0", "digest": "CHART"}));
     assert_eq!(json["valuesYaml"], values);
 }

@@ -1,5 +1,6 @@
 //! `mqctl profile` checks, lists and describes profiles without a cluster.
 
+mod extends;
 mod placeholders;
 mod shortcuts;
 mod sources;

@@ -12,7 +12,7 @@ use crate::recover::resume::resume;
 use crate::recover::{stateful_set, story};
 
 pub const FORCE: [&str; 8] =
-    ["force-boot", "prodmq", "--broker", "prodmq-2", "--via", "chart", "--confirm", "prodmq"];
+    ["force-boot", "prodmq", "--broker", "prodmq-2", "--method", "chart", "--confirm", "prodmq"];
 
 /// All brokers have stopped, `prodmq-0` first. The next revision of the chart starts all pods.
 pub fn stopped(chart: &str) -> World {

@@ -21,8 +21,16 @@ const RECOVER: [&str; 8] = [
     "--broker",
     "prodmq-2",
 ];
-const FORCE: [&str; 8] =
-    ["force-boot", "prodmq", "--broker", "prodmq-2", "--via", "statefulset", "--confirm", "prodmq"];
+const FORCE: [&str; 8] = [
+    "force-boot",
+    "prodmq",
+    "--broker",
+    "prodmq-2",
+    "--method",
+    "statefulset",
+    "--confirm",
+    "prodmq",
+];
 
 /// All brokers have run since and were killed at once, so this is a new outage without an order.
 fn all_stop_again(world: &World) {

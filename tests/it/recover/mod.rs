@@ -136,7 +136,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
        0.0s prodmq-2 ready
        0.0s 3 brokers ready
        0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s 37 queues, each with a leader, 1,204 messages
        0.0s all queues checked
        0.0s saved progress deleted
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
@@ -311,7 +311,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
        0.0s quorum queues have prodmq-1 again
        0.0s members restored
        0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s 37 queues, each with a leader, 1,204 messages
        0.0s all queues checked
        0.0s saved progress deleted
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "forget", first ["prodmq-2"])
@@ -404,7 +404,7 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s streams have kept their messages
        0.0s members restored
        0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s 37 queues, each with a leader, 1,204 messages
        0.0s all queues checked
        0.0s saved progress deleted
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")

@@ -54,8 +54,9 @@ fn switched_on() -> World {
 /// Runs each strategy with each of its methods.
 fn runs() -> Vec<Transcript> {
     let forget = [&FORGET[..], &["prodmq"]].concat();
-    let force =
-        |via| ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq", "--via", via];
+    let force = |via| {
+        ["force-boot", "prodmq", "--broker", "prodmq-2", "--confirm", "prodmq", "--method", via]
+    };
     let mut runs: Vec<Transcript> =
         [trap(), by_ordinals(), deadlock(), locked("stable", ""), refused_step()]
             .map(|w| w.run(&AUTO))

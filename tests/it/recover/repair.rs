@@ -81,7 +81,7 @@ fn starts_all_brokers_with_khepri() {
        0.0s (3 brokers become ready)
        0.0s routing tables for this version
        0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s 37 queues, each with a leader, 1,204 messages
        0.0s all queues checked
        0.0s saved progress deleted
     kubectl TARGET create '--validate=false' --filename - --output json (1 pods that read volumes)

@@ -124,7 +124,7 @@ const FORCE: [&str; 6] = ["force-boot", "prodmq", "--broker", "prodmq-2", "--con
 
 fn forced(via: &str) -> (World, Transcript) {
     let world = trap();
-    let run = world.run(&[&FORCE[..], &["--via", via]].concat()).assert_exit(0);
+    let run = world.run(&[&FORCE[..], &["--method", via]].concat()).assert_exit(0);
     (world, run)
 }
 
@@ -162,7 +162,7 @@ fn force_boots_a_running_container() {
        0.0s prodmq-2 ready
        0.0s 3 brokers ready
        0.0s all brokers agree, logged in as user
-       0.0s 37 queues, each with a leader, 1204 messages
+       0.0s 37 queues, each with a leader, 1,204 messages
        0.0s all queues checked
        0.0s saved progress deleted
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
@@ -190,7 +190,7 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
     let world = trap();
     let gone = "error: unable to upgrade connection: container not found (\"rabbitmq\")";
     world.fail_times("kubectl * exec * <*touch*force_load*", 2, gone);
-    let run = world.run(&[&FORCE[..], &["--via", "file"]].concat()).assert_exit(0);
+    let run = world.run(&[&FORCE[..], &["--method", "file"]].concat()).assert_exit(0);
     nothing_is_left(&world);
     assert_snapshot!(abbreviate(&story(&run)), @r#"
     prodmq is back.   mqctl status prodmq
@@ -279,7 +279,7 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
     (mqctl deletes the saved progress)
     "#);
-    assert_resumes(trap, &[&FORCE[..], &["--via", "statefulset"]].concat());
+    assert_resumes(trap, &[&FORCE[..], &["--method", "statefulset"]].concat());
 }
 
 #[track_caller]
@@ -353,12 +353,12 @@ fn deadlock_with_all_pods() -> World {
 
 #[test]
 fn built_in_chart_does_not_support_force_boot_by_chart() {
-    let run = trap().run(&[&FORCE[..], &["--via", "chart"]].concat()).assert_exit(64);
+    let run = trap().run(&[&FORCE[..], &["--method", "chart"]].concat()).assert_exit(64);
     assert!(run.calls.is_empty(), "{run}");
     assert_snapshot!(run.output(), @"
-    $ mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq --via chart   [exit 64]
+    $ mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq --method chart   [exit 64]
     error: the built-in chart has no value for a force boot; nothing was changed
-    hint: mqctl force-boot prodmq --via live
+    hint: mqctl force-boot prodmq --method live
     ");
 }
 

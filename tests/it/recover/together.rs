@@ -79,7 +79,8 @@ fn counts_messages_first_if_a_broker_is_running() {
     let all = json!({"queues": 37, "messages": 1204});
     assert_eq!(counted, json!({"before": all, "after": all, "missing": [], "warnings": []}));
     assert!(
-        run.stderr.contains("37 queues, each with a leader, 1204 messages; before: 1204 messages"),
+        run.stderr
+            .contains("37 queues, each with a leader, 1,204 messages; before: 1,204 messages"),
         "{run}"
     );
 }
@@ -118,7 +119,7 @@ fn warns_about_a_missing_queue() {
 fn reports_messages_that_clients_may_have_consumed() {
     assert_snapshot!(told_after(37, 1300, 0), @"
        0.0s all queues checked
-    warning: 1300 messages before, 1204 now: clients may have consumed the others
+    warning: 1,300 messages before, 1,204 now: clients may have consumed the others
     ");
 }
 

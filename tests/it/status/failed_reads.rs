@@ -219,7 +219,7 @@ fn counts_only_completed_checks() {
 
     √ N checks passed
     unknown: client and helm (`helm list` failed)
-    unknown: container start, boot, cluster, broker, access (`kubectl exec prodmq-1` failed)
+    unknown: container start, boot, cluster, broker, access, applications (`kubectl exec prodmq-1` failed)
     not read: helm list, kubectl exec prodmq-1: timed out
     ");
 }

@@ -69,15 +69,16 @@ fn sorts_lines_of_all_pods_by_time() {
 #[test]
 fn flags_filter_the_lines() {
     let world = talking();
-    let flags = ["--since", "10m", "--tail", "5", "--previous", "--pod", "1", "--level", "warning"];
+    let flags =
+        ["--since", "10m", "--tail", "5", "--previous", "--broker", "1", "--level", "warning"];
     assert_snapshot!(abbreviate(&world.run(&[&["logs", "prodmq"], &flags[..]].concat()).assert_exit(0)), @r"
-    $ mqctl logs prodmq --since 10m --tail 5 --previous --pod 1 --level warning   [exit 0]
+    $ mqctl logs prodmq --since 10m --tail 5 --previous --broker 1 --level warning   [exit 0]
     stdout | prodmq-1 | 2026-01-01 00:00:13+00:00 [warning] <0.2.0> deprecated feature
     1. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq-mqctl-credentials
     2. reads kubectl TARGET logs prodmq-1 --container rabbitmq --timestamps --previous '--since=600s' '--tail=5'
     ");
-    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "0", "-o", "json"]).assert_exit(0).output(), @r#"
-    $ mqctl logs prodmq --pod 0 -o json   [exit 0]
+    assert_snapshot!(world.run(&["logs", "prodmq", "--broker", "0", "-o", "json"]).assert_exit(0).output(), @r#"
+    $ mqctl logs prodmq --broker 0 -o json   [exit 0]
     {"apiVersion":"mqctl/v1","kind":"BootPhase","phase":"peer discovery","pod":"prodmq-0"}
     {"apiVersion":"mqctl/v1","kind":"LogLine","level":"info","line":"2026-01-01 00:00:10+00:00 [info] <0.1.0> Peer discovery: configured backend: rabbit_peer_discovery_classic_config","pod":"prodmq-0","time":"2026-01-01T00:00:10.000000000Z"}
     {"apiVersion":"mqctl/v1","kind":"LogLine","level":"warning","line":"2026-01-01 00:00:11+00:00 [warning] <0.2.0> deprecated feature","pod":"prodmq-0","time":"2026-01-01T00:00:11.000000000Z"}
@@ -118,8 +119,8 @@ fn reports_a_missing_pod_and_shows_the_others() {
     warning: `kubectl logs prodmq-2`: pods "prodmq-2" not found
     "#);
     let world = World::installed();
-    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "0"]).assert_exit(1).output(), @r#"
-    $ mqctl logs prodmq --pod 0   [exit 1]
+    assert_snapshot!(world.run(&["logs", "prodmq", "--broker", "0"]).assert_exit(1).output(), @r#"
+    $ mqctl logs prodmq --broker 0   [exit 1]
     error: `kubectl logs prodmq-0`: pods "prodmq-0" not found
     "#);
 }
@@ -127,9 +128,9 @@ fn reports_a_missing_pod_and_shows_the_others() {
 #[test]
 fn rejects_invalid_requests() {
     let world = talking();
-    assert_snapshot!(world.run(&["logs", "prodmq", "--pod", "3"]).assert_exit(64).output(), @r"
-    $ mqctl logs prodmq --pod 3   [exit 64]
-    error: pod 3 does not exist: the profile has prodmq-0, prodmq-1, prodmq-2
+    assert_snapshot!(world.run(&["logs", "prodmq", "--broker", "3"]).assert_exit(64).output(), @"
+    $ mqctl logs prodmq --broker 3   [exit 64]
+    error: broker `3` not found: the release has prodmq-0, prodmq-1, prodmq-2
     ");
     world.run(&["logs", "prodmq", "--follow", "--previous"]).assert_exit(64).assert_unchanged();
     world.respond(
@@ -138,8 +139,8 @@ fn rejects_invalid_requests() {
         "",
         "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: User \"ci\" cannot get resource \"pods/log\"",
     );
-    assert_snapshot!(world.run(&["logs", "prodmq", "--follow", "--pod", "0"]).assert_exit(77).output(), @r#"
-    $ mqctl logs prodmq --follow --pod 0   [exit 77]
+    assert_snapshot!(world.run(&["logs", "prodmq", "--follow", "--broker", "0"]).assert_exit(77).output(), @r#"
+    $ mqctl logs prodmq --follow --broker 0   [exit 77]
     prodmq-0 | 
     error: `kubectl logs prodmq-0`: pods "prodmq-0" is forbidden: User "ci" cannot get resource "pods/log"
     hint: ask an administrator for the permission `get pods/log`, or use another --context
@@ -190,7 +191,7 @@ fn follows_the_next_container_without_repeated_lines() {
     // The kubelet begins at a whole second, so the last line comes again before what the new
     // container says.
     says(&world, "prodmq-0", 2, 11, &["[info] <0.1.0> two", "[info] <0.1.0> three"]);
-    let (mut child, lines) = followed(&world, &["--pod", "0", "--tail", "5"], 3);
+    let (mut child, lines) = followed(&world, &["--broker", "0", "--tail", "5"], 3);
     let words: Vec<&str> = lines.iter().map(|line| line.rsplit(' ').next().unwrap()).collect();
     assert_eq!(words, ["one", "two", "three"]);
     let ended =
@@ -260,7 +261,7 @@ fn shows_character_codes_as_text_without_secrets() {
         0,
         &["[error] <0.1.0> {error,[67,97,110,110,", &rest, "[error] <0.1.0> {sizes,[1,2,"],
     );
-    let run = world.run(&["logs", "prodmq", "--pod", "0"]).assert_exit(0);
+    let run = world.run(&["logs", "prodmq", "--broker", "0"]).assert_exit(0);
     assert!(run.stdout.contains("{error,\"Cannot ") && !run.stdout.contains(PASSWORD), "{run}");
     assert!(run.stdout.lines().count() == 2 && run.stdout.ends_with("{sizes,[1,2,\n"), "{run}");
 }

@@ -154,7 +154,9 @@ fn refused(run: &Transcript, code: i32) -> String {
 
 #[test]
 fn rejects_immutable_changes_before_running_helm() {
-    let storage = changed(&DEPLOYED.replace("8Gi", "16Gi"));
+    let storage = changed(
+        &DEPLOYED.replace("{name: data}, spec: {", "{name: data}, spec: {volumeMode: Block, "),
+    );
     for verb in ["upgrade", "install"] {
         assert!(
             refused(&storage.run(&[verb, "prodmq", "--yes"]), 78)
@@ -163,7 +165,7 @@ fn rejects_immutable_changes_before_running_helm() {
     }
     assert_snapshot!(refused(&storage.run(&UPGRADE), 78), @"
     $ mqctl upgrade prodmq --yes   [exit 78]
-    error: StatefulSet `prodmq`: cannot change spec.volumeClaimTemplates[data].spec.resources.requests.storage from 8Gi to 16Gi, because the field is immutable; nothing was changed
+    error: StatefulSet `prodmq`: cannot change spec.volumeClaimTemplates[data].spec.volumeMode from nothing to Block, because the field is immutable; nothing was changed
     hint: mqctl upgrade prodmq --recreate-statefulset   # keeps pods and volumes
     hint: or restore the old value in the profile
     see: mqctl explain IMMUTABLE

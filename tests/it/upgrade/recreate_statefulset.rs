@@ -58,12 +58,12 @@ fn suggests_recreating_the_statefulset() {
     hint: or restore the old value in the profile
     see: mqctl explain IMMUTABLE
     ");
-    assert_snapshot!(refused(&larger().run(&["upgrade", "prodmq", "--yes"])), @"
-    error: StatefulSet `prodmq`: cannot change spec.volumeClaimTemplates[data].spec.resources.requests.storage from 8Gi to 16Gi, because the field is immutable; nothing was changed
-    hint: mqctl upgrade prodmq --recreate-statefulset   # keeps pods and volumes
-    hint: or restore the old value in the profile
-    see: mqctl explain IMMUTABLE
-    ");
+}
+
+#[test]
+fn larger_volumes_need_no_flag() {
+    let plan = larger().run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    assert!(plan.contains("enlarge 3 volumes"), "{plan}");
 }
 
 #[test]
@@ -253,8 +253,7 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     smaller.profile("prodmq", &format!("{PROFILE}storage: {{size: 4Gi}}\n"));
     assert_snapshot!(refused(&smaller.run(&["install", "prodmq", "--yes"])), @"
     error: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2 have 8Gi, the profile wants 4Gi, and volumes cannot shrink; nothing was changed
-    hint: restore the old `storage` in the profile
-    hint: mqctl init prodmq-new --size 4Gi   # a second release with new volumes: see mqctl explain VOLUMES
+    hint: storage: {size: 8Gi}   # in the profile
     see: mqctl explain VOLUMES
     ");
     let class =
@@ -262,9 +261,8 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     class.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
     class.object("storageclass.fast", &objects::named("StorageClass", "fast"));
     assert_snapshot!(refused(&class.run(&["install", "prodmq", "--yes"])), @"
-    error: `storage.class`: existing volumes cannot change from the default to fast; nothing was changed
-    hint: restore the old `storage` in the profile
-    hint: mqctl init prodmq-new --storage-class fast   # a second release with new volumes: see mqctl explain VOLUMES
+    error: the volumes have class standard, the profile wants fast; nothing was changed
+    hint: mqctl upgrade prodmq   # copies the data to new volumes
     see: mqctl explain VOLUMES
     ");
     let fixed = larger();
@@ -273,7 +271,7 @@ fn rejects_impossible_volume_changes_with_alternatives() {
     assert_snapshot!(refused(&fixed.run(&RECREATE)), @"
     error: `storage.size`: cannot enlarge `data-prodmq-0`: its StorageClass `standard` lacks allowVolumeExpansion; nothing was changed
     hint: restore the old `storage` in the profile
-    hint: mqctl init prodmq-new --size 16Gi   # a second release with new volumes: see mqctl explain VOLUMES
+    hint: or also set another `storage.class`; the upgrade then copies the data
     see: mqctl explain VOLUMES
     ");
 }

@@ -82,6 +82,7 @@ fn shows_all_steps_from_3_10_as_one_plan() {
      19  reads     compare with profile             version, settings, plugins, volume size and address
 
     warning: RabbitMQ does not support a downgrade, so these volumes cannot go back to 3.10.8-management
+    warning: only a backup can undo this; make one first: mqctl backup create prodmq --repository backups
     ");
     assert_eq!(
         (run.changing_verbs(), version_line(&world).as_str()),

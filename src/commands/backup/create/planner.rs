@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
 use crate::commands::backup::archive::{ASSUMED_RATE, Mount};
+use crate::commands::backup::counts::Census;
 use crate::commands::backup::manifest::{BrokerCopy, Manifest};
 use crate::commands::backup::offline::{self, Offline, RESTART_OF_POD};
 use crate::commands::backup::repository::{Backup, Entry, origin_file};
@@ -220,13 +221,10 @@ fn effects(offline: &Offline<'_>, manifest: &Manifest, cluster: &ClusterQueues) 
         effects.push("messages that arrive during the backup may be missing in it".to_owned());
     }
 
-    let fleeting: Vec<_> = manifest.queues.iter().filter(|it| it.lasting() < it.messages).collect();
     let mut loss =
         "transient messages and temporary queues are not copied, and end with the stop".to_owned();
-    if !fleeting.is_empty() {
-        let messages: u64 = fleeting.iter().map(|queue| queue.messages - queue.lasting()).sum();
-        let names: Vec<String> = fleeting.iter().map(|queue| queue.id.to_string()).collect();
-        loss += &format!(": now {} in {}", count(messages, "message"), named(&names));
+    if let Some(fleeting) = Census::fleeting(&manifest.queues) {
+        loss += &format!(": now {fleeting}");
     }
     effects.push(loss);
 

@@ -19,6 +19,7 @@ use crate::error::code::ErrorCode;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::operation_record::OperationKind;
+use crate::kube::target::Target;
 use crate::kube::{helper_pod, kubectl};
 use crate::profile::Release;
 use crate::release::drift;
@@ -70,7 +71,7 @@ pub(crate) fn plan(
     }
     steps.push(log_in(release));
 
-    let selector = format!("--selector={OLD_VOLUME_OF}={}", target.release);
+    let selector = format!("--selector={}", old_volumes(target));
     let delete_old = target.kubectl(&["delete", "pvc", &selector]);
     let away = if names.pods.len() < 3 { "all queues are" } else { "its classic queues are" };
     let largest = copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
@@ -126,6 +127,11 @@ pub(crate) fn clean_up(context: &Context, release: &Release) {
         let upgrade = mqctl!["upgrade", release.profile.name];
         output::print_warning(text!["a broker may still be stopped; start it: ", upgrade]);
     }
+}
+
+/// The selector of the claims that moves have left.
+pub(crate) fn old_volumes(target: &Target) -> String {
+    format!("{OLD_VOLUME_OF}={}", target.release)
 }
 
 fn new_plan(context: &Context, release: &Release, state: &ClusterState, steps: Vec<Step>) -> Plan {

@@ -26,7 +26,7 @@ use crate::release::credentials;
 use crate::release::render::render_chart;
 use crate::release::state::ClusterState;
 use crate::release::state::backup::RestoreNote;
-use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::yaml;
 use crate::text::mqctl;
 use crate::ui::output::format_bytes;
@@ -96,7 +96,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
 
     let local = credentials::local(context, &release.profile)?;
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
-    let password = credentials.secrets.get(SecretKind::Password).map(|it| it.fingerprint());
+    let password = credentials.secrets.get(SecretKind::Password).map(Secret::fingerprint);
     let saved_password = backup.manifest.password_fingerprint.as_ref();
     let sets_password = !password.zip(saved_password).is_some_and(|(now, then)| now.is(then));
     let restore = Restore { release, backup, sets_password };

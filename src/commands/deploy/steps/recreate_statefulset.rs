@@ -80,22 +80,19 @@ fn immutable_changes(changes: &ManifestDiff) -> impl Iterator<Item = &FieldChang
 /// allowed it.
 pub(crate) fn recreates(change: &ReleaseChange<'_>) -> bool {
     change.preview().is_some_and(|preview| {
-        is_needed(preview) && (change.opt_ins.recreate || ends_a_move(change, &preview.changes))
+        is_needed(preview) && (change.opt_ins.recreate || is_only_storage(&preview.changes))
     })
 }
 
-/// Whether the template only follows volumes that have moved already.
-fn ends_a_move(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> bool {
+/// A change of `storage` is an ordinary one, and needs no flag.
+fn is_only_storage(changes: &ManifestDiff) -> bool {
     let is_storage = |field: &FieldChange| {
         matches!(
             ImmutableField::from_path(&field.path),
             ImmutableField::Size | ImmutableField::Class
         )
     };
-    change.state.claims.iter().any(VolumeClaim::was_moved)
-        && too_small_claims(change).is_empty()
-        && !changes.immutable.is_empty()
-        && immutable_changes(changes).all(is_storage)
+    !changes.immutable.is_empty() && immutable_changes(changes).all(is_storage)
 }
 
 fn is_needed(preview: &UpgradePreview) -> bool {

@@ -21,7 +21,10 @@ pub(crate) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
         return steps;
     }
 
-    steps.extend(write_secrets_file(credentials, credentials.to_generate()));
+    // The fresh checkout of a pipeline gets no secret of a running release.
+    if change.state.stateful_set.is_none() {
+        steps.extend(write_secrets_file(credentials, credentials.to_generate()));
+    }
     if !change.has_complete_secret() {
         let next = change.has_pending_password().then_some(SecretKind::NextPassword);
         steps.push(secret_of(change, next).write(describe_secret_change(change)));

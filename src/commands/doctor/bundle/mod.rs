@@ -61,7 +61,7 @@ pub struct BundleArgs {
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Write this file (default: RELEASE-bundle-TIME.tar.gz)
-    #[arg(long, value_name = "PATH")]
+    #[arg(short, long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 }
 

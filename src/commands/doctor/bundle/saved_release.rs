@@ -59,9 +59,10 @@ impl SavedRelease {
         let Release { profile, target, .. } = release;
         let (document, namespace_flag) = match &profile.discovered {
             Some(_) => (Value::Null, Some(target.namespace.clone())),
-            None => {
-                (profile::read_document(&profile.path)?.value, context.globals.namespace.clone())
-            }
+            None => (
+                profile::Layers::of(&profile.path)?.merged().into(),
+                context.globals.namespace.clone(),
+            ),
         };
 
         Ok(Self {

@@ -88,7 +88,7 @@ pub(super) fn withdrawn(snapshot: &Snapshot) -> Option<Finding> {
 /// the built-in chart, which uses the official image.
 fn replace_withdrawn_image(snapshot: &Snapshot) -> Text {
     if snapshot.brokers.iter().any(|broker| broker.pod.is_running()) {
-        return mqctl!["migrate", snapshot.profile.name, "--to-chart", "builtin"].into();
+        return mqctl!["migrate", snapshot.profile.name, "--chart", "builtin"].into();
     }
     "use a registry that has this image: `image: {repository: …}` in the profile".into()
 }

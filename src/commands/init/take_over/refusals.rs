@@ -67,7 +67,7 @@ pub(super) fn wrapper_chart(target: &Target, chart: &str, dependency: &str) -> F
 pub(in crate::commands::init) fn unmanageable(target: &Target, cause: &str) -> Failure {
     let Target { release, namespace, .. } = target;
     let doctor = mqctl!["doctor", release, "-n", namespace];
-    let migrate = mqctl!["migrate", release, "-n", namespace, "--to-chart", "builtin"]
+    let migrate = mqctl!["migrate", release, "-n", namespace, "--chart", "builtin"]
         .args(["--as", &format!("{release}-new")]);
 
     refusal(format!("`{release}` {cause}, so its settings cannot be imported"))

@@ -50,7 +50,8 @@ pub(super) fn run(
     path: &Path,
     context: &Context,
 ) -> Result<ExitCode> {
-    let Some(text) = with_target(recorded, args, target, path) else {
+    let Some(text) = with_target(recorded, args, target, path, context.globals.context.is_some())
+    else {
         let message = format!("the recorded profile of `{}` is damaged", target.release);
         let secret = format!("{}-mqctl-credentials", target.release);
         let remove = target.kubectl(&["annotate", "secret", &secret, &format!("{PROFILE}-")]);
@@ -105,11 +106,17 @@ pub(crate) fn plan_file(context: &Context, text: String, path: &Path) -> Result<
 
 /// Makes the profile name the release on which it was found. The file and the kube context may have
 /// had other names, and `--namespace` may have replaced its namespace.
-fn with_target(mut text: String, args: &InitArgs, target: &Target, path: &Path) -> Option<String> {
+fn with_target(
+    mut text: String,
+    args: &InitArgs,
+    target: &Target,
+    path: &Path,
+    is_pinned: bool,
+) -> Option<String> {
     let fields = yaml::parse_lenient(&text).ok()?;
     let name = profile::name_of(path);
     let context = target.context_name();
-    let default_context = if args.kube_context.is_some() { "" } else { context };
+    let default_context = if is_pinned { "" } else { context };
 
     for (key, default, value) in [
         ("release", name.as_str(), target.release.as_str()),

@@ -20,8 +20,10 @@ use crate::release::permissions::{DELETE_PERMISSIONS, PURGE_PERMISSIONS};
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::text::mqctl;
+use remains::Remains;
 
 pub mod planner;
+mod remains;
 
 /// Uninstall a release and keep its data
 ///
@@ -45,6 +47,12 @@ pub struct DeleteArgs {
     /// Delete the volumes and the Secret too; all messages are lost
     #[arg(long)]
     pub purge: bool,
+    /// Also delete all that a purge keeps, except for backups with messages
+    ///
+    /// These are the profile, its secrets files, the certificate authority, the saved definitions,
+    /// and the namespace if nothing else is in it.
+    #[arg(long, requires = "purge")]
+    pub everything: bool,
     /// Repair the Helm release record if it uses a removed Kubernetes API
     ///
     /// mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
@@ -65,6 +73,16 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     plan.steps.splice(0..0, schedule::delete(&release, &state));
     let migration_step = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
     plan.steps.splice(0..0, migration_step);
+
+    if args.purge {
+        let remains = Remains::find(context, &release, &state)?;
+        if args.everything {
+            remains.delete(context, &mut plan)?;
+            return context.run_plan(&plan, &mut SecretStore::default());
+        }
+        plan.next_steps = remains.describe();
+        plan.warnings.extend(remains.warning(&state));
+    }
 
     // Save the definitions if they are about to be lost.
     if args.purge && state.has_existing_data() {

@@ -65,7 +65,6 @@ pub fn delete(release: &Release, state: &ClusterState, purge: bool, timeout: Dur
     };
     if purge {
         plan.summary = format!("delete release, volumes, Secret{and_service}");
-        plan.next_steps = after_purge(release, state);
     } else {
         plan.summary = format!("delete release; keeps volumes, Secret{and_service}, profile");
         plan.warnings.extend(stop_order_warning(release, state));
@@ -250,22 +249,21 @@ fn delete_secret(release: &Release, state: &ClusterState) -> Option<Step> {
 
     let title = format!("Secret {}", release.names.secret);
     let objects = [Kind::Secret.named(&release.names.secret)];
-    Some(destroy(&release.target, &title, "the secrets file beside the profile is kept", &objects))
+    Some(destroy(&release.target, &title, "with the Erlang cookie and the password", &objects))
 }
 
 /// Keeps the certificate authority: clients trust it, and would need a new one after the next
 /// installation.
 fn delete_certificate(release: &Release, state: &ClusterState) -> Option<Step> {
-    let Release { profile, target, .. } = release;
+    let target = &release.target;
     let name = &state.tls_secret(&tls::generated_secret(&target.release))?.name;
 
-    let detail = format!(
-        "keeps the certificate authority and its key: \
-         Secret {}, and {}.ca.secrets.yaml if it exists",
-        profile.authority_secret(),
-        profile.name
-    );
-    Some(destroy(target, &format!("Secret {name}"), &detail, &[Kind::Secret.named(name)]))
+    Some(destroy(
+        target,
+        &format!("Secret {name}"),
+        "the certificate, without its authority",
+        &[Kind::Secret.named(name)],
+    ))
 }
 
 /// Deletes the copies of Helm release records, which a repair has kept.
@@ -282,28 +280,6 @@ fn destroy(target: &Target, title: &str, detail: &str, objects: &[ObjectName]) -
     Step::destroys(title, detail)
         .run(kubectl::delete(target, objects))
         .done(format!("{title} deleted"))
-}
-
-fn after_purge(release: &Release, state: &ClusterState) -> Vec<Text> {
-    let mut lines = vec![text![
-        "purged. Profile and secrets file are kept: ",
-        mqctl!["install", release.profile.name],
-        " creates an empty cluster with the same credentials.",
-    ]];
-
-    if !state.secret_values.is_empty() {
-        lines.push(Text::from(format!(
-            "Secret {} is kept too: it may have the only copy of the profile's secret values",
-            release.names.secret_values
-        )));
-    }
-    if state.user_passwords.is_some() {
-        lines.push(Text::from(format!(
-            "Secret {} is kept too: it may have the only copy of the passwords of `users`",
-            release.names.user_passwords
-        )));
-    }
-    lines
 }
 
 fn after_delete(release: &Release, state: &ClusterState, and_service: &str) -> Vec<Text> {

@@ -10,5 +10,5 @@ if [ -e "$vendor/entrypoint.sh" ]; then
   if [ $# = 0 ]; then set -- "$vendor/run.sh"; fi
   exec "$vendor/entrypoint.sh" "$@"
 fi
-echo "mqctl: the server is not started: its chart has no command, and the image has neither docker-entrypoint.sh nor $vendor/entrypoint.sh; \`mqctl force-boot --via file\` needs none" >&2
+echo "mqctl: the server is not started: its chart has no command, and the image has neither docker-entrypoint.sh nor $vendor/entrypoint.sh; \`mqctl force-boot --method file\` needs none" >&2
 exit 1

@@ -14,7 +14,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::queues::{self, QueueOverview};
-use crate::system::units::{count, named};
+use crate::system::units::{count, format_number, named};
 use crate::text::{Text, mqctl};
 
 /// The time limit for leader elections. An election takes seconds, but asking many queues takes
@@ -170,7 +170,7 @@ impl Finding for MessageCounts {
             warnings.push(format!(
                 "{} before, {} now: {reason}",
                 count(before.messages, "message"),
-                after.messages
+                format_number(after.messages)
             ));
         }
         warnings

@@ -1,0 +1,156 @@
+//! The short form of a plan: what changes in the profile, and what that means for clients and
+//! messages.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::release_change::ReleaseChange;
+use super::rollout;
+use super::steps::distribution;
+use crate::commands::backup::counts::Census;
+use crate::context::Context;
+use crate::engine::{Impact, Overview, Plan};
+use crate::profile::{self, Release, record};
+use crate::rabbitmq::broker::{self, Function};
+use crate::rabbitmq::queues::QueueType;
+use crate::system::secret::SecretStore;
+use crate::system::secret::in_values::masked;
+use crate::system::units::count;
+use crate::system::yaml;
+use crate::text::printable::one_line;
+use crate::text::{Style, Text};
+use crate::ui::page::{Page, Table};
+
+/// The plan does without numbers that take longer.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// `None` unless the profile of a running release differs from the one that mqctl has applied.
+pub(super) fn fetch(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    plan: &Plan,
+) -> Option<Overview> {
+    change.state.stateful_set.as_ref().filter(|_| plan.changes())?;
+    let applied = record::decode(change.state.secret_annotations.profile.as_ref()?)?;
+    let rows = compare(&settings(&applied)?, &settings(&change.final_profile().text.0)?);
+    if rows.is_empty() {
+        return None;
+    }
+
+    let mut summary = format!(
+        "{}: {} · {}",
+        plan.command,
+        count(rows.len(), "change"),
+        rollout::summarize(change)
+    );
+    if !change.later.is_empty() {
+        let steps = std::iter::once(change.release).chain(change.later);
+        let tags: Vec<&str> = steps.map(|release| release.profile.image.tag.as_str()).collect();
+        summary += &format!(", for each of {}", tags.join(", "));
+    }
+
+    let mut page = Page::from(Table::new(rows).indent(2));
+    let effects = effects(context, change, plan);
+    if !effects.is_empty() {
+        page.blank();
+        page.table(Table::new(effects).indent(2));
+    }
+    Some(Overview { summary, page })
+}
+
+/// The entries of each setting by its path: the elements of a list, or the lines of a text.
+type Settings = BTreeMap<Vec<String>, Vec<String>>;
+
+fn settings(profile: &str) -> Option<Settings> {
+    let fields = masked(&yaml::parse_lenient(profile).ok()?);
+    let leaves = yaml::leaves("", fields.as_object()?).into_iter();
+    Some(leaves.map(|(path, value)| (path[1..].to_vec(), entries(&value))).collect())
+}
+
+fn entries(value: &Value) -> Vec<String> {
+    match value {
+        Value::Array(elements) if !elements.is_empty() => elements.iter().map(yaml::flow).collect(),
+        Value::String(text) if !text.is_empty() => text.lines().map(one_line).collect(),
+        other => vec![yaml::flow(other)],
+    }
+}
+
+fn compare(old: &Settings, new: &Settings) -> Vec<[Text; 2]> {
+    let schema = profile::schema();
+
+    let mut rows = Vec::new();
+    for path in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
+        let field = path.iter().fold(&schema, |section, key| &section["properties"][key]);
+        let default = field.get("default").map(entries).unwrap_or_default();
+        let [before, after] = [old, new].map(|settings| settings.get(path).unwrap_or(&default));
+        let removed: Vec<&String> = before.iter().filter(|entry| !after.contains(entry)).collect();
+        let added: Vec<&String> = after.iter().filter(|entry| !before.contains(entry)).collect();
+
+        let name = one_line(&path.join("."));
+        if let ([from], [to]) = (removed.as_slice(), added.as_slice()) {
+            rows.push([Style::Changed.text(format!("~ {name}")), format!("{from} -> {to}").into()]);
+            continue;
+        }
+        rows.extend(
+            removed
+                .into_iter()
+                .map(|entry| [Style::Removed.text(format!("- {name}")), entry.into()]),
+        );
+        rows.extend(
+            added.into_iter().map(|entry| [Style::Added.text(format!("+ {name}")), entry.into()]),
+        );
+    }
+    rows
+}
+
+fn effects(context: &Context, change: &ReleaseChange<'_>, plan: &Plan) -> Vec<[String; 2]> {
+    let row = |subject: &str, effect: String| [subject.to_owned(), effect];
+    if !rollout::stops_brokers(change) {
+        let leaving = "those of the leaving brokers reconnect".to_owned();
+        return Vec::from_iter(change.removes_brokers().then(|| row("clients", leaving)));
+    }
+
+    let (clients, census) = ask_broker(context, change).unwrap_or_default();
+    let connections =
+        clients.map_or("all connections".to_owned(), |all| count(all.len(), "connection"));
+    let away = match &census {
+        _ if change.release.profile.replicas < 3 || distribution::needs_shutdown(change) => {
+            "all queues".to_owned()
+        }
+        Some(Census { queues, .. }) => {
+            let fragile =
+                queues.iter().filter(|it| it.kind == QueueType::Classic || it.members.len() < 3);
+            count(fragile.count(), "queue")
+        }
+        None => "classic queues".to_owned(),
+    };
+
+    let mut lost = match census.map(|census| Census::fleeting(&census.queues)) {
+        Some(None) => "a restart loses none at the moment".to_owned(),
+        Some(Some(fleeting)) => format!("a restart loses the transient ones: now {fleeting}"),
+        None => "a restart loses the transient ones; their number is unknown".to_owned(),
+    };
+    if plan.impact() == Impact::Destructive {
+        lost += "; but see DESTROYS";
+    }
+    vec![
+        row("clients", format!("{connections} must reconnect; {away} away during a restart")),
+        row("messages", lost),
+    ]
+}
+
+fn ask_broker(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+) -> Option<(Option<Vec<Value>>, Option<Census>)> {
+    let Release { target, .. } = change.release;
+    let pod = change.state.ready().next()?;
+    let calls = [Function::ListClients, Function::CountMessages]
+        .map(|function| function.without_input().within(PATIENCE).on(target, pod));
+
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let [Ok(clients), Ok(census)] = replies.as_slice() else { return None };
+    Some((broker::read(clients).ok(), broker::read(census).ok()))
+}

@@ -1,0 +1,219 @@
+//! What stays after a purge, and the steps with which `--everything` deletes it.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use crate::chart::ResourceNames;
+use crate::commands::backup::move_volumes;
+use crate::commands::definitions::backup_folder::BackupFolder;
+use crate::context::Context;
+use crate::engine::execution::Execution;
+use crate::engine::{LocalChange, Plan, Step, Task};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, Kind, ObjectName};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::profile::{self, Layers, Release};
+use crate::release::observe::require_readable;
+use crate::release::state::ClusterState;
+use crate::system::secret::SecretStore;
+use crate::system::secrets_file;
+use crate::system::units::{count, named};
+use crate::text::{Text, mqctl, text};
+
+pub(super) struct Remains<'a> {
+    release: &'a Release,
+    objects: Vec<ObjectName>,
+    /// The profile comes last, so that an interrupted run can be repeated.
+    files: Vec<PathBuf>,
+    exports: BackupFolder,
+    /// The repository of the backups with messages, which no deletion touches.
+    backups: Option<String>,
+}
+
+impl<'a> Remains<'a> {
+    pub(super) fn find(
+        context: &Context,
+        release: &'a Release,
+        state: &ClusterState,
+    ) -> Result<Self> {
+        let Release { profile, target, names } = release;
+        let wanted = [
+            &names.secret_values,
+            &names.user_passwords,
+            &names.retired,
+            &profile.authority_secret(),
+        ];
+        let get = kubectl::get(target, &wanted.map(|name| format!("secret/{name}")));
+        let selector = move_volumes::old_volumes(target);
+        let old_volumes = kubectl::call(
+            target,
+            &["get", "persistentvolumeclaims", "--selector", &selector, "--output", "json"],
+        );
+
+        let mut objects = Vec::new();
+        for reply in context.tools.run_all(&[get, old_volumes], &SecretStore::default()) {
+            let reply = reply?;
+            require_readable(&reply)?;
+            objects.extend(
+                kubectl::items(&reply)
+                    .iter()
+                    .filter_map(|it| Some(Kind::of(it)?.named(objects::name(it)))),
+            );
+        }
+
+        let mut files = secrets_file::all_of(&profile.path, &profile.name);
+        files.extend(context.known.get().map(|known| known.file.clone()));
+        files.push(profile.path.clone());
+
+        let last_backup =
+            state.secret_annotations.last_backup.as_ref().map(|last| last.repository.clone());
+        Ok(Self {
+            release,
+            objects,
+            files,
+            exports: BackupFolder::of(context, target)?,
+            backups: last_backup
+                .or_else(|| profile.backup.repository.as_ref().map(ToString::to_string)),
+        })
+    }
+
+    /// Warns if the Secret has the only copy of the credentials.
+    pub(super) fn warning(&self, state: &ClusterState) -> Option<Text> {
+        let profile = &self.release.profile;
+        let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
+        let is_only_copy =
+            state.secret.is_some() && profile.has_secrets_file() && !self.files.contains(&file);
+        is_only_copy.then(|| {
+            text![
+                "no secrets file keeps the password; to write one: ",
+                mqctl!["credentials", "adopt", profile.name]
+            ]
+        })
+    }
+
+    /// The lines after a purge.
+    pub(super) fn describe(&self) -> Vec<Text> {
+        let Release { profile, target, .. } = self.release;
+
+        let mut lines =
+            vec!["purged. These stay:".into(), text!["  namespace ", &target.namespace]];
+        lines.extend(self.objects.iter().map(|object| format!("  {object}").into()));
+        lines.extend(self.files.iter().map(|file| format!("  {}", file.display()).into()));
+        lines.push(
+            format!(
+                "  saved definitions, with password hashes, in {}",
+                self.exports.path.display()
+            )
+            .into(),
+        );
+        lines.push(text![
+            "delete them too: ",
+            mqctl!["delete", profile.name, "--purge", "--everything"]
+        ]);
+        lines.extend(self.backups_line());
+        lines
+    }
+
+    fn backups_line(&self) -> Option<Text> {
+        self.backups.as_ref().map(|repository| text!["backups with messages stay in ", repository])
+    }
+
+    pub(super) fn delete(mut self, context: &Context, plan: &mut Plan) -> Result<()> {
+        let Release { profile, target, .. } = self.release;
+
+        for object in &self.objects {
+            let delete = kubectl::delete(target, std::slice::from_ref(object));
+            plan.steps.push(
+                Step::destroys(object.to_string(), "")
+                    .run(delete)
+                    .done(format!("{object} deleted")),
+            );
+        }
+
+        // With --namespace, the files belong to another release. That one needs its credentials.
+        let is_own = context.globals.namespace.is_none() && context.globals.context.is_none();
+        if !is_own {
+            self.files.clear();
+            plan.warnings.push("with --namespace or --context, the profile and its secrets stay: another release may need them".into());
+        } else if is_a_base(context, &profile.path) {
+            self.files.pop();
+            plan.warnings.push("the profile stays, because another one extends it".into());
+        }
+
+        let files = [
+            self.exports.all()?.into_iter().map(|export| export.file).collect(),
+            self.files.clone(),
+        ]
+        .concat();
+        let step = Step::destroys(count(files.len(), "file"), "on this computer")
+            .effects(files.iter().map(|file| format!("- {}", file.display())).collect());
+        plan.steps.push(step.action(LocalChange::DeleteFiles(files)).done("files deleted"));
+
+        // The Lease ends with the namespace.
+        let title = format!("namespace {}", target.namespace);
+        plan.steps.push(
+            Step::destroys(&title, "if nothing else is in it")
+                .action(DeleteEmptyNamespace)
+                .done(format!("{title} deleted")),
+        );
+
+        plan.summary = "delete the release and all that belongs to it".into();
+        plan.next_steps = vec!["purged.".into()];
+        plan.next_steps.extend(self.backups_line());
+        Ok(())
+    }
+}
+
+fn is_a_base(context: &Context, path: &Path) -> bool {
+    let others = profile::list(&context.search_path());
+    others.iter().any(|other| Layers::of(&other.path).is_ok_and(|layers| layers.has_base(path)))
+}
+
+#[derive(Debug)]
+struct DeleteEmptyNamespace;
+
+fn delete_namespace(target: &Target) -> Op {
+    let args = ["delete", "namespace", &target.namespace, "--ignore-not-found", "--wait=false"];
+    Op::unchecked(kubectl::call_without_namespace(target, &args))
+}
+
+impl Task for DeleteEmptyNamespace {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![delete_namespace(target)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let target = &run.plan.target;
+        if let Err(error) =
+            require_empty(run).and_then(|()| run.require(delete_namespace(target).command()))
+        {
+            run.done_message = Some(format!("namespace {} stays: {error}", target.namespace));
+        }
+        Ok(())
+    }
+}
+
+/// What cannot be read counts as content.
+fn require_empty(run: &Execution<'_>) -> Result<()> {
+    let target = &run.plan.target;
+    let resources = ["api-resources", "--namespaced", "--verbs=list,delete", "--output=name"];
+    let resources = run.require(&kubectl::call(target, &resources))?;
+    let resources: Vec<&str> = resources.stdout.lines().collect();
+
+    let reply = run.require(&kubectl::list_all(target, &resources.join(",")))?;
+    ensure!(kubectl::is_whole_list(&reply), "its objects cannot be listed");
+
+    let is_automatic = |object: &Value| match (objects::kind(object), objects::name(object)) {
+        ("Event", _) | ("ServiceAccount", "default") | ("ConfigMap", "kube-root-ca.crt") => true,
+        ("Lease", name) => name == run.plan.names.lease,
+        _ => false,
+    };
+    let others = kubectl::items(&reply).into_iter().filter(|object| !is_automatic(object));
+    let others: Vec<String> =
+        others.map(|it| format!("{}/{}", objects::kind(&it), objects::name(&it))).collect();
+    ensure!(others.is_empty(), "it contains {}", named(&others));
+    Ok(())
+}

@@ -1,0 +1,137 @@
+//! A profile together with the files that it `extends`.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Map, Value};
+
+use super::load::read_document;
+use crate::profile::{Diagnostic, InvalidProfile, Position};
+use crate::system::input_file;
+use crate::system::yaml::{self, Document};
+
+pub(crate) const EXTENDS: &str = "extends";
+/// With these, production would change the release of staging, or share its secrets.
+const NEVER_INHERITED: [&str; 3] = ["release", "context", "credentials"];
+
+/// The profile's own file comes first, then its base, then the base of that.
+pub(crate) struct Layers(Vec<(PathBuf, Document)>);
+
+impl Layers {
+    /// For a profile that was loaded before.
+    pub(crate) fn of(path: &Path) -> anyhow::Result<Self> {
+        Ok(Self::read(path, read_document(path)?)?)
+    }
+
+    /// # Errors
+    /// A base is missing, is no YAML, lies in another folder, or leads in a circle.
+    pub(in crate::profile) fn read(
+        path: &Path,
+        document: Document,
+    ) -> Result<Self, InvalidProfile> {
+        let mut layers = vec![(path.to_owned(), document)];
+
+        while let Some((file, document)) = layers.last()
+            && let Some(name) = document.value.get(EXTENDS)
+        {
+            let mistake = |message: String| {
+                let place = document.nearest_place(&[EXTENDS]);
+                InvalidProfile::new(file, vec![Diagnostic::at(place, &[EXTENDS], message)])
+            };
+
+            let Some(base) = name
+                .as_str()
+                .filter(|name| is_base_name(name))
+                .map(|name| file.with_file_name(name))
+            else {
+                return Err(mistake(
+                    "expected a profile in the same folder, such as `_base.yaml`".to_owned(),
+                ));
+            };
+            if layers.iter().any(|(known, _)| *known == base) {
+                return Err(mistake("the files extend each other in a circle".to_owned()));
+            }
+
+            let text =
+                input_file::read_if_present(&base).map_err(|error| mistake(error.to_string()))?;
+            let text =
+                text.ok_or_else(|| mistake(format!("`{}` does not exist", base.display())))?;
+            let document =
+                yaml::read(&text).map_err(|mistakes| InvalidProfile::new(&base, mistakes))?;
+            layers.push((base, document));
+        }
+
+        // The merged text no longer shows how a value was written.
+        for (file, document) in &layers {
+            let ambiguous = document.ambiguous();
+            if !ambiguous.is_empty() {
+                return Err(InvalidProfile::new(file, ambiguous));
+            }
+        }
+        Ok(Self(layers))
+    }
+
+    /// The fields of a profile with the same meaning, and without a base.
+    pub(crate) fn merged(&self) -> Map<String, Value> {
+        let mut fields = Map::new();
+        for own in self.0.iter().rev().filter_map(|(_, document)| document.value.as_object()) {
+            fields.retain(|key, _| !NEVER_INHERITED.contains(&key.as_str()));
+            merge(&mut fields, own);
+        }
+        fields.remove(EXTENDS);
+        fields
+    }
+
+    pub(crate) fn has_base(&self, path: &Path) -> bool {
+        self.0.iter().skip(1).any(|(file, _)| file.file_name() == path.file_name())
+    }
+
+    /// Where this key stands. The file is `None` for the profile's own.
+    pub(crate) fn locate(&self, path: &[&str]) -> Option<(Option<&Path>, Position)> {
+        let fields = Value::Object(self.merged());
+        path.iter().try_fold(&fields, |section, key| section.get(key))?;
+
+        self.0.iter().enumerate().find_map(|(index, (file, document))| {
+            Some(((index > 0).then_some(file.as_path()), document.key_place(path)?))
+        })
+    }
+
+    /// Moves the mistakes of the merged text to the files in which their values stand.
+    pub(in crate::profile) fn relocate(&self, mistakes: &mut [Diagnostic]) {
+        let fields = self.merged();
+        let paths = yaml::walk(&fields);
+
+        for mistake in mistakes {
+            let dotted = format!("{}.", mistake.path);
+            let mut around = paths
+                .iter()
+                .rev()
+                .filter(|(path, _)| dotted.starts_with(&format!("{}.", yaml::dotted(path))));
+            let place = around.find_map(|(path, _)| {
+                self.locate(&path.iter().map(String::as_str).collect::<Vec<_>>())
+            });
+
+            mistake.position =
+                place.filter(|(file, _)| file.is_none()).map(|(_, position)| position);
+            if let Some((Some(file), (line, _))) = place {
+                mistake.message = format!("in {}:{line}: {}", file.display(), mistake.message);
+            }
+        }
+    }
+}
+
+/// In one folder, a relative path means the same in all files.
+fn is_base_name(name: &str) -> bool {
+    name.strip_suffix(".yaml")
+        .is_some_and(|stem| !stem.contains('/') && !stem.ends_with(".secrets"))
+}
+
+/// As Helm merges values: sections are merged, lists are replaced, and `null` removes a key.
+fn merge(base: &mut Map<String, Value>, own: &Map<String, Value>) {
+    for (key, value) in own {
+        match (base.get_mut(key), value) {
+            (Some(Value::Object(inherited)), Value::Object(section)) => merge(inherited, section),
+            (Some(inherited), Value::Null) if !inherited.is_null() => drop(base.remove(key)),
+            _ => drop(base.insert(key.clone(), value.clone())),
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Reads and changes YAML files that SOPS has encrypted. Their plain text never reaches a disk.
+
+use std::path::Path;
+
+use anyhow::{Result, anyhow, ensure};
+use serde_json::json;
+use zeroize::Zeroizing;
+
+use super::atomic_file::TemporaryFile;
+use super::input_file::{self, Kind};
+use super::process::{CommandRunner, CommandSpec, Program, StdinPart};
+use super::secret::SecretStore;
+use super::yaml;
+use crate::error::{ErrorKind, Failure};
+use crate::text::printable::one_line;
+
+#[expect(clippy::disallowed_methods, reason = "door: a pipe can be read only once")]
+pub(crate) fn is_encrypted(path: &Path) -> bool {
+    if !path.is_file() {
+        return false;
+    }
+    let Ok(text) = input_file::read_text(path, Kind::Secrets) else { return false };
+    yaml::parse_lenient(&text).is_ok_and(|fields| fields["sops"]["mac"].is_string())
+}
+
+/// # Errors
+/// `sops` is missing, has no key, or finds the file changed.
+pub(super) fn decrypt(path: &Path) -> Result<Zeroizing<String>> {
+    run("decrypt", path, &[], Vec::new())
+}
+
+/// Returns the file's text with the fields of `plain`, encrypted for the same recipients.
+pub(super) fn with_content(path: &Path, plain: &str) -> Result<Zeroizing<String>> {
+    let parse = |text: &str| {
+        yaml::parse_lenient(text).map_err(|_| anyhow!("`{}` is no YAML", path.display()))
+    };
+    let (old, new) = (parse(&decrypt(path)?)?, parse(plain)?);
+
+    // SOPS overwrites a file in place, so an interruption would destroy the original.
+    let copy = TemporaryFile::new("secrets", &input_file::read_text(path, Kind::Secrets)?)?;
+    for (key, value) in
+        new.as_object().into_iter().flatten().filter(|(key, value)| old[key] != **value)
+    {
+        let input = vec![StdinPart::hidden(key, value.to_string())];
+        run("set --value-stdin", copy.path(), &[&json!([key]).to_string()], input)?;
+    }
+
+    ensure!(
+        parse(&decrypt(copy.path())?)? == new,
+        "`{}` would not read back unchanged",
+        path.display()
+    );
+    Ok(input_file::read_text(copy.path(), Kind::Secrets)?)
+}
+
+fn run(
+    command: &str,
+    path: &Path,
+    operands: &[&str],
+    input: Vec<StdinPart>,
+) -> Result<Zeroizing<String>> {
+    let file = std::path::absolute(path)?.display().to_string();
+    let mut args: Vec<&str> = command.split(' ').collect();
+    args.extend(["--input-type=yaml", "--output-type=yaml", &file]);
+    args.extend(operands);
+
+    let call = CommandSpec::new(Program::Named("sops".to_owned()), args).with_stdin(input);
+    let reason = match CommandRunner::default().run(&call, &SecretStore::default()) {
+        Ok(reply) if reply.success() => return Ok(reply.stdout),
+        Ok(reply) => one_line(reply.stderr.lines().next().unwrap_or("it does not answer")),
+        Err(error) => error.to_string(),
+    };
+
+    let message =
+        format!("`{}` is encrypted with SOPS, which fails: {reason:.200}", path.display());
+    let hint = "mqctl needs sops 3.11 or later, and its key, such as SOPS_AGE_KEY_FILE";
+    Err(Failure::new(ErrorKind::InvalidProfile, message).hint(hint).into())
+}

@@ -1,0 +1,59 @@
+//! Profiles with a base.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::world::{PROFILE, World};
+use crate::shown::Page;
+
+fn with(base: &str, own: &str) -> World {
+    let world = World::new();
+    world.profile("_base", base);
+    world.profile("prodmq", own);
+    world
+}
+
+fn field(world: &World, path: &str) -> Value {
+    let inspection = world.run(&["inspect", "-o", "json"]).assert_exit(0).json();
+    inspection["fields"].as_array().unwrap().iter().find(|it| it["path"] == path).unwrap().clone()
+}
+
+#[test]
+fn inspect_shows_the_file_of_each_value_of_the_page() {
+    let page = Page::read("docs/environments.md");
+    let files: Vec<&str> = page.blocks("text").collect();
+    let world = with(files[0], files[1]);
+
+    assert_eq!(
+        field(&world, "namespace")["from"],
+        json!({"kind": "base", "file": "_base.yaml", "line": 2})
+    );
+    assert_eq!(field(&world, "storage.size")["value"], "50Gi");
+}
+
+#[test]
+fn inherits_neither_target_nor_credentials_nor_a_removed_key() {
+    let base = format!(
+        "{PROFILE}release: staging\ncontext: other\ncredentials: {{username: x}}\nreplicas: 1\n"
+    );
+    let world = with(&base, "extends: _base.yaml\nreplicas: null\n");
+
+    let values = ["release", "context", "credentials.username", "replicas"]
+        .map(|path| field(&world, path)["value"].take());
+    assert_eq!(json!(values), json!(["prodmq", "test", "user", 3]));
+}
+
+#[test]
+fn an_error_names_the_file_in_which_the_value_stands() {
+    let errors = [
+        ("storage: {size: much}", "extends: _base.yaml\nreplicas: 99"),
+        ("extends: prodmq.yaml", "extends: _base.yaml"),
+        ("", "extends: missing.yaml"),
+        ("", "extends: ../../home/other.yaml"),
+        ("", "extends: prodmq.secrets.yaml"),
+    ]
+    .map(|(base, own)| {
+        with(&format!("{PROFILE}{base}"), own).run(&["plan", "prodmq"]).assert_exit(65).stderr
+    });
+    assert_snapshot!(errors.concat());
+}
