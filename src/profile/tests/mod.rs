@@ -88,8 +88,8 @@ fn two_lines_are_a_valid_profile() {
             values: Map::new(),
             shortcuts: Vec::new(),
             has_version: false,
-            doctor: super::exemptions::Exemptions::default(),
-            backup: super::backup::BackupSettings::default(),
+            doctor: exemptions::Exemptions::default(),
+            backup: backup::BackupSettings::default(),
             timeouts: Timeouts {
                 install: Duration::from_secs(600),
                 boot: Duration::from_secs(600)

@@ -151,10 +151,8 @@ fn changed(world: &mut World) {
     );
 
     world.set_field("/storage/size", json!("2Gi"));
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["--recreate-statefulset"]);
-    let recreate = ["upgrade", NAME, "--recreate-statefulset", "--yes"];
-    kill_after(world, &recreate, "deleted without its pods");
-    world.mqctl(&recreate).expect(0);
+    kill_after(world, &UPGRADE, "deleted without its pods");
+    world.mqctl(&UPGRADE).expect(0);
     let claim = world.namespace.object("persistentvolumeclaim", &world.claim(0));
     assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "2Gi");
     assert_settled(world);

@@ -13,7 +13,7 @@ use super::ledger::Loss;
 use super::release::Release;
 use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::harness::family::Family;
-use crate::harness::outage::assert_no_trace;
+use crate::harness::outage::{assert_no_trace, eval};
 use crate::harness::runner::Test;
 use crate::harness::running::RunResult;
 use crate::harness::setup::Setup;
@@ -45,6 +45,7 @@ pub(crate) fn tests() -> Vec<Test> {
         ledger("chart groundhog2k", family(Family::Groundhog2k, 1)).long(),
         test("another namespace", builtin(MNESIA, 1), other_namespace).long(),
         test("the page, with full node names", builtin(KHEPRI, 1).with_full_names(), page).long(),
+        builtin(KHEPRI, 1).test("streams advertise the full name", advertised_host).long(),
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
         test("kills", builtin(KHEPRI, 1), failures::kills).long(),
         test("verify is isolated", builtin(KHEPRI, 3), isolation::traps).long(),
@@ -133,4 +134,13 @@ fn page(release: &mut Release) {
     }
     mqctl(world, &RESTORE, &["-n", "elsewhere"]).expect(78).assert_stderr(&["only in namespace"]);
     assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
+}
+
+/// A client in another namespace could not resolve the host of a portable node name.
+fn advertised_host(world: &mut World) {
+    world.set_field("/plugins", json!(["rabbitmq_stream"]));
+    world.install();
+
+    let host = eval(world, "mq-0", "rabbit_stream:host().");
+    assert!(host.contains(&format!("mq-0.mq-headless.{}.svc.", world.namespace.0)), "{host}");
 }
