@@ -86,10 +86,12 @@ impl Context {
 
     /// Executes the plan that ends what a failed one has begun, also after Ctrl-C. The consent to
     /// the failed plan covers it. Returns whether it has succeeded.
-    pub(crate) fn clean_up(&self, plan: impl FnOnce() -> Result<Plan>) -> bool {
+    pub(crate) fn clean_up(&self, plan: impl Fn() -> Result<Plan>) -> bool {
         self.tools.interrupted.store(false, Ordering::SeqCst);
 
-        let outcome = plan().and_then(|plan| {
+        // The pod of a broker that has just stopped may lose its readiness right now.
+        let outcome = outdated::plan_again_if_outdated(|| {
+            let plan = plan()?;
             let report = self.execute(&plan, &mut SecretStore::default(), None)?;
             Ok(self.print_problems(&plan, report))
         });

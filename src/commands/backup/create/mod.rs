@@ -93,7 +93,7 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     if exit_code != ExitCode::Success {
         let abandon = mqctl!["backup", "create", release.profile.name, "--abandon"];
         let has_started = context.clean_up(|| {
-            let (release, state) = fetch(context, release)?;
+            let (release, state) = fetch(context, release.clone())?;
             Ok(start_again(context, &release, &state))
         });
         if !has_started {

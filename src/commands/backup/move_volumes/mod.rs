@@ -46,7 +46,8 @@ pub(crate) fn plan(
     state: &ClusterState,
 ) -> Result<Option<Plan>> {
     let storage = &release.profile.storage;
-    if drift::claims_to_move(&release.profile, state).is_empty() {
+    let claims = drift::claims_to_move(&release.profile, state);
+    if claims.is_empty() {
         return Ok(None);
     }
     if state.storage_class == Existence::Missing {
@@ -57,10 +58,9 @@ pub(crate) fn plan(
     }
 
     let (release, state) = &create::fetch(context, release.clone())?;
-    let Release { profile, target, names } = release;
+    let Release { target, names, .. } = release;
     let offline = Offline { release, state, set: &require_running_set(release, state)?.manifest };
     let copies = create::describe_brokers(context, release, state)?;
-    let claims = drift::claims_to_move(profile, state);
 
     let mut steps = vec![require_permission(release, &claims)];
     for (ordinal, name) in names.claims.iter().enumerate().rev() {

@@ -70,7 +70,7 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
 
     let exit_code = context.run_plan(&plan, &mut SecretStore::default())?;
     let has_ended = matches!(exit_code, ExitCode::Success | ExitCode::PartialFailure);
-    if !has_ended && !context.clean_up(|| Ok(clean_up)) {
+    if !has_ended && !context.clean_up(|| Ok(clean_up.clone())) {
         let abandon = mqctl!["backup", "verify", live.profile.name, "--abandon"];
         output::print_warning(text!["the copy may still exist; delete it: ", abandon]);
     }
