@@ -241,6 +241,11 @@ pub(crate) fn claims_to_move<'a>(
         return Vec::new();
     };
 
+    // The operator would enlarge the new volumes again, before Helm tells it of the change.
+    if profile.uses_operator() {
+        return Vec::new();
+    }
+
     // A custom chart may take its storage from `values` instead.
     let is_applied =
         |field| profile.chart.external().is_none_or(|chart| chart.key(field).is_some());

@@ -53,7 +53,7 @@ pub(crate) fn tests() -> Vec<Test> {
             .long()
             .on_test_cluster("ipv4"),
         test("other volumes", builtin(KHEPRI, 3), volumes::smaller).long(),
-        test("other volumes, operator", operator(1), volumes::smaller).long(),
+        test("other volumes, operator", operator(1), volumes::refused).long(),
         test("other class", builtin(MNESIA, 1), volumes::other_class)
             .long()
             .alone()

@@ -18,6 +18,13 @@ pub(super) fn other_class(release: &mut Release) {
     move_to(release, &json!({"class": "small", "size": "100Mi"}), &[]);
 }
 
+pub(super) fn refused(release: &mut Release) {
+    for storage in [json!({"size": "512Mi"}), json!({"size": "1Gi", "class": "small"})] {
+        release.world.set_field("/storage", storage);
+        release.world.mqctl(&UPGRADE).expect(78).assert_stderr(&["nothing was changed"]);
+    }
+}
+
 fn move_to(release: &mut Release, storage: &Value, kills: &[&str]) {
     let broken = release.under_traffic(&Loss::default(), |Release { world, .. }| {
         let before = world.namespace.object("pvc", &world.claim(0));
