@@ -1,8 +1,8 @@
 //! Gives the name of a broker's claim to the new volume, and another name to the old one.
 //!
-//! Kubernetes cannot rename a claim. mqctl reserves the volume for a claim of the new name, creates
-//! that, and deletes the former claim last. So no volume is ever released, whatever its reclaim
-//! policy, and the objects always show how far the swap has come.
+//! Kubernetes cannot rename a claim. mqctl reserves the volume for a claim with the new name,
+//! creates that claim, and then deletes the old one. The volume never enters the phase `Released`,
+//! so Kubernetes does not apply its reclaim policy. The claims show the progress of the swap.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};

@@ -74,7 +74,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
             return Ok(exit_code);
         }
 
-        // Whoever can write to the repository must not run commands or read files here.
+        // A profile from a backup can name commands and local files. The user must check it first.
         if let Some(warning) = plan.warnings.first() {
             let failure = Failure::new(ErrorKind::Usage, warning.to_string());
             return Err(failure
@@ -108,7 +108,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
             .run_plan(&Plan { timeout, ..restore.resume(&state) }, &mut credentials.secrets);
     }
 
-    // Whatever can refuse does so before the first change.
+    // mqctl runs all checks before it changes the cluster.
     let rendered = render_chart(&context.tools, &context.cache()?, release, &state)?;
     helm::read_template(&rendered)?;
     checks::require_fitting(release, backup, &rendered.stdout)?;
