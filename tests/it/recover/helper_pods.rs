@@ -269,7 +269,8 @@ fn removes_old_helper_pods_first() {
 #[test]
 fn removes_helper_pods_after_an_interruption() {
     let world = waiting();
-    // They never end by themselves.
+    // They print nothing and never end, so mqctl still waits when the signal arrives.
+    world.respond("kubectl * logs *reader*", 0, "", "");
     world.respond("*get*json pod/prodmq-mqctl-reader-*", 0, "{\"items\":[]}", "");
     let mut child =
         world.command(&RECOVER).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
