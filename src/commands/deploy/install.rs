@@ -10,7 +10,9 @@ use serde_json::Value;
 use super::change_preview::ChangePreview;
 use super::prerequisites::{self, OperatorArgs};
 use super::release_change::{Operation, OptIns, ReleaseChange};
-use super::steps::{pending_release, read_back, record_profile, scale, secret_values};
+use super::steps::{
+    pending_release, read_back, record_profile, recreate_statefulset, scale, secret_values,
+};
 use super::{network_policies, overview, planner, preconditions, scaling, upgrade_path};
 use crate::chart::lookup::LookupPolicy;
 use crate::commands::backup::{move_volumes, schedule};
@@ -197,10 +199,18 @@ pub(crate) fn prepare_for(
     if matches!(
         context.operation,
         Some(OperationKind::Upgrade | OperationKind::RecreateStatefulSet)
-    ) && let Some(plan) = move_volumes::plan(context, release, &state)?
+    ) && let Some(mut plan) = move_volumes::plan(context, release, &state)?
     {
+        // The volumes must not move for an upgrade that mqctl would then refuse.
+        move_volumes::assume_moved(profile, &mut state);
+        let rest = plan_change(context, release, &state, credentials, operation, opt_ins)?;
+        if rest.is_prerequisite {
+            return Ok(rest);
+        }
+
+        plan.notes.explanations.extend(rest.plan.notes.summary.map(|summary| ("then", summary)));
         let moving = Some(release.clone());
-        return Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, credentials) });
+        return Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, rest.found) });
     }
     plan_change(context, release, &state, credentials, operation, opt_ins)
 }
@@ -285,6 +295,10 @@ pub(crate) fn plan_change(
         export_first::unless_down(context, &mut plan, state, mqctl!["doctor", profile.name])?;
     }
     require_permissions_for(plan.ops(), state, target)?;
+    if recreate_statefulset::recreates(&change) && !opt_ins.recreate {
+        let state = fetch_state(&context.tools, &StateQuery::new(release, &RECREATE_PERMISSIONS))?;
+        require_permissions_for(plan.ops(), &state, target)?;
+    }
     if let Some(state) = &state_with_leaving {
         require_permissions_for(plan.ops(), state, target)?;
     }

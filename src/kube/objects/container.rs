@@ -193,6 +193,10 @@ impl Resources {
         Some(&self.limits.get(resource)?.0)
     }
 
+    pub(super) fn set_request(&mut self, resource: &str, quantity: &str) {
+        self.requests.insert(resource.to_owned(), Scalar(quantity.to_owned()));
+    }
+
     pub fn request(&self, resource: &str) -> Option<&str> {
         Some(&self.requests.get(resource)?.0)
     }

@@ -47,6 +47,12 @@ impl VolumeClaim {
         readable_size(self.spec.resources.request("storage").unwrap_or_default())
     }
 
+    /// Sets both the requested and the present size.
+    pub fn set_size(&mut self, size: &str) {
+        self.spec.resources.set_request("storage", size);
+        self.status.capacity.insert("storage".to_owned(), size.to_owned());
+    }
+
     /// When the broker has last begun with an empty volume.
     pub fn data_since(&self) -> &str {
         self.metadata.annotation(DATA_SINCE).unwrap_or(&self.metadata.creation_timestamp)

@@ -325,6 +325,15 @@ fn checks_permissions_only_if_the_plan_needs_them() {
 }
 
 #[test]
+fn checks_permissions_before_it_enlarges_volumes() {
+    let run = larger().run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+    let mut reviews =
+        run.calls.iter().filter(|call| call.stdin.contains("SelfSubjectAccessReview"));
+    let permission = r#""resource":"persistentvolumeclaims","subresource":"","verb":"patch""#;
+    assert!(reviews.any(|call| call.stdin.contains(permission)), "{run}");
+}
+
+#[test]
 fn offers_recreation_at_a_terminal() {
     let world = at_once();
     let mut session = at_terminal(&world, &["upgrade", "prodmq"]);

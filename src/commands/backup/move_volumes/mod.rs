@@ -21,7 +21,7 @@ use crate::kube::op::Op;
 use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::kube::{helper_pod, kubectl};
-use crate::profile::Release;
+use crate::profile::{Profile, Release};
 use crate::release::drift;
 use crate::release::observe::require_permissions_for;
 use crate::release::state::{ClusterState, Existence, VolumeClaim};
@@ -55,6 +55,15 @@ pub(crate) fn plan(
         let message = format!("`storage.class`: the cluster has no StorageClass `{class}`");
         let list = release.target.kubectl(&["get", "storageclasses"]);
         return Err(refusal(ErrorCode::StorageClass, &message).hint(list).into());
+    }
+
+    let replicas = require_running_set(release, state)?.replicas;
+    if replicas != release.profile.replicas {
+        let message =
+            "`storage` needs new volumes, so `replicas` cannot change in the same upgrade";
+        let setting = Text::setting(format!("replicas: {replicas}"));
+        let hint = setting.comment("in the profile, until the volumes have moved");
+        return Err(refusal(ErrorCode::Volumes, message).hint(hint).into());
     }
 
     let (release, state) = &create::fetch(context, release.clone())?;
@@ -94,6 +103,19 @@ pub(crate) fn plan(
     };
     require_permissions_for(plan.ops(), state, target)?;
     Ok(Some(plan))
+}
+
+/// Changes the state to what a move would leave.
+pub(crate) fn assume_moved(profile: &Profile, state: &mut ClusterState) {
+    let moving = drift::claims_to_move(profile, state).into_iter();
+    let moving: Vec<String> = moving.map(|claim| claim.metadata.name.clone()).collect();
+
+    for claim in state.claims.iter_mut().filter(|claim| moving.contains(&claim.metadata.name)) {
+        claim.set_size(&profile.storage.size.to_string());
+        if let Some(class) = &profile.storage.class {
+            claim.spec.storage_class_name.clone_from(class);
+        }
+    }
 }
 
 /// Plans the end of a move that has failed or was interrupted: each broker runs again, on its old

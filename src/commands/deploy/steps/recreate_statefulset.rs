@@ -92,7 +92,7 @@ fn is_only_storage(changes: &ManifestDiff) -> bool {
             ImmutableField::Size | ImmutableField::Class
         )
     };
-    !changes.immutable.is_empty() && immutable_changes(changes).all(is_storage)
+    immutable_changes(changes).next().is_some() && immutable_changes(changes).all(is_storage)
 }
 
 fn is_needed(preview: &UpgradePreview) -> bool {
@@ -246,10 +246,14 @@ fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
             "`storage.size`: cannot enlarge `{}`: its StorageClass `{}` lacks allowVolumeExpansion",
             claim.metadata.name, claim.spec.storage_class_name
         );
-        let failure = refusal(ErrorCode::Volumes, &message)
-            .hint("restore the old `storage` in the profile")
-            .hint("or also set another `storage.class`; the upgrade then copies the data");
-        return Some(failure);
+        let failure =
+            refusal(ErrorCode::Volumes, &message).hint("restore the old `storage` in the profile");
+        if change.release.profile.uses_operator() {
+            return Some(failure);
+        }
+        return Some(
+            failure.hint("or also set another `storage.class`; the upgrade then copies the data"),
+        );
     }
 
     // Any other reason, such as a quota, is reported like a failed call.

@@ -11,6 +11,16 @@ use crate::harness::world::{NAME, World};
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 
 pub(super) fn smaller(release: &mut Release) {
+    let world = &mut release.world;
+    world.set_field("/storage", json!({"size": "512Mi"}));
+    for (field, refused) in [("/replicas", json!(1)), ("/image/tag", json!("3.10.8"))] {
+        let before = world.profile.pointer(field).unwrap().clone();
+        world.set_field(field, refused);
+        world.mqctl(&UPGRADE).expect(78);
+        assert_eq!(world.namespace.list("pvc").len(), 3, "volumes have moved despite {field}");
+        world.set_field(field, before);
+    }
+
     move_to(release, &json!({"size": "512Mi"}), &["copied and compared"]);
 }
 
