@@ -161,13 +161,13 @@ fn require_version(release: &Release, saved: &str) -> Result<(), Failure> {
 /// The user does not agree, or cannot be asked.
 pub(super) fn starting_links(
     context: &Context,
+    release: &Release,
     backup: &Backup,
     rendered: &str,
     has_agreed: bool,
 ) -> Result<Option<Text>> {
     // Other charts may have their plugins in a Secret or in the image.
-    let shows_plugins =
-        rendered.contains("rabbitmq_management") || rendered.contains("rabbitmq_prometheus");
+    let shows_plugins = release.profile.uses_embedded_chart();
     let links = backup.manifest.newest().links.iter();
     let names: Vec<String> = links
         .filter(|link| !shows_plugins || rendered.contains(&format!("rabbitmq_{}", link.plugin)))
@@ -189,5 +189,8 @@ pub(super) fn starting_links(
     }
 
     let failure = Failure::before_changes(ErrorKind::Usage, warning).hint("add --start-links");
+    if !shows_plugins {
+        return Err(failure.into());
+    }
     Err(failure.hint("or remove their plugins from the profile; the links then stay off").into())
 }

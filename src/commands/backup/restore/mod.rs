@@ -116,7 +116,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         checks::require_own(release, &state, backup)?;
     }
     let has_agreed = args.start_links || same.is_some_and(|note| note.starts_links);
-    let links = checks::starting_links(context, backup, &rendered.stdout, has_agreed)?;
+    let links = checks::starting_links(context, release, backup, &rendered.stdout, has_agreed)?;
 
     let note = RestoreNote {
         backup: backup.note(),
