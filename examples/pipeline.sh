@@ -3,7 +3,7 @@
 # It needs mqctl, helm and kubectl on PATH, a kubeconfig, and what the profile's `credentials` name.
 set -eu
 
-mqctl profile check prodmq
+mqctl check --offline prodmq
 
 difference=0
 mqctl plan prodmq --detailed-exitcode || difference=$?
@@ -14,4 +14,4 @@ case $difference in
 esac
 
 mqctl status prodmq
-mqctl credentials verify prodmq
+mqctl credentials show prodmq

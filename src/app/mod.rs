@@ -142,7 +142,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Credentials(args) => credentials::run(args, context),
         Command::Definitions(args) => definitions::run(args, context),
         Command::Queues(args) => queues::run(args, context),
-        Command::Profile(args) => profile::run(args, context),
+        Command::Profile(args) => Ok(profile::run(args, context)),
         Command::Chart(args) => chart::run(args, context),
         Command::Export(args) => export::run(args, context),
         Command::Explain(args) => explain::run(args, context),
@@ -189,7 +189,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
     (
         "Start",
         &[
-            ("check", "Check tools, permissions, storage and admission rules"),
+            ("check", "Check the profile, tools, permissions and storage"),
             ("init", "Create a profile"),
             ("install", "Install the cluster, or resume an installation"),
             ("connect", "Get a URL for a client, or open the management UI"),
@@ -233,7 +233,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         "More",
         &[
             ("inspect", "Show each setting of a profile, and where it comes from"),
-            ("profile", "List or check profiles, or print their schema"),
+            ("profile", "List the profiles, or print their schema"),
             ("export", "Print the release for Flux, Argo CD, Helmfile or kubectl"),
             ("chart", "Export the built-in chart, or show its values"),
             ("migrate", "Move definitions and messages to a new release"),

@@ -95,7 +95,7 @@ impl ExecutionReport {
             "kind": "Report",
             "target": plan.target,
             "verb": plan.command,
-            "outcome": self.outcome().meaning(),
+            "outcome": self.outcome().to_string(),
             "exitCode": self.outcome().code(),
             "done": self.done,
             "failed": failed,

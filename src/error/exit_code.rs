@@ -1,7 +1,8 @@
 //! The exit codes of mqctl.
 
 /// The result of a command. The numbers follow `sysexits.h` if it defines one for the case.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The names are the values of `outcome` in JSON.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 pub enum ExitCode {
     Success,
     Failed,

@@ -82,6 +82,7 @@ pub(crate) fn print_missing_result(exit_code: ExitCode) {
         && !HAS_RESULT.load(Ordering::SeqCst)
     {
         error["exitCode"] = exit_code.code().into();
+        error["outcome"] = exit_code.to_string().into();
         print_json(&error);
     }
 }

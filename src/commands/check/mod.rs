@@ -26,26 +26,42 @@ use crate::ui::output;
 use page::Status::{Failed, Passed, Skipped, Unknown};
 use page::{CheckReport, Outcome};
 
+mod files;
 mod page;
 
-/// Check tools, permissions, storage and admission rules
+/// Check the profile, tools, permissions and storage
 ///
-/// Run this command before a first installation. It changes nothing: the API server checks the
-/// objects of the chart in a dry run. Without a profile, mqctl checks the default settings. It does
-/// not check free capacity or image pulls.
+/// Reports all mistakes of the profile and its definitions file, with line and field. Only its
+/// owner may read a plain secrets file, and Git must not track it. Sources of secrets must return
+/// usable values; mqctl runs only commands that you have approved.
 ///
-/// Exit code 0 means passed, 1 failed, and 69 unknown because not everything could be checked.
+/// The API server then checks the objects of the chart in a dry run, which changes nothing. Without
+/// a profile, mqctl checks the default settings. It does not check free capacity or image pulls.
+///
+/// Exit code 0 means passed, 1 failed, 65 an invalid profile, and 69 that not everything could be
+/// checked.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl check -n shop     check the namespace `shop`
-  mqctl check prodmq      check the settings of a profile")]
+  mqctl check -n shop              check the namespace `shop`
+  mqctl check prodmq               check a profile and its cluster
+  mqctl check --offline prodmq     check only the files")]
 pub struct CheckArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
+    /// Do not read the cluster; check only the profile and its files
+    #[arg(long)]
+    pub offline: bool,
+    /// Do not read the secret sources: variables, files and commands
+    #[arg(long)]
+    pub no_sources: bool,
 }
 
 pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
+    if args.offline {
+        return files::run(args, context);
+    }
+
     let is_named = args.name.is_some() || context.globals.profile.is_some();
     let profile_count = profile::list(&context.search_path()).len();
     let has_profile = is_named || profile_count == 1;
@@ -62,6 +78,11 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
         context.set_target_flags(context.globals.namespace.as_deref());
         context.release(draft::default_profile()?)?
     };
+
+    if has_profile && let Some(failure) = files::find_mistakes(&release.profile.path, args, context)
+    {
+        return Err(failure.into());
+    }
 
     let report = CheckReport {
         target: &release.target,

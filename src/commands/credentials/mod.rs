@@ -8,16 +8,15 @@ use crate::error::exit_code::ExitCode;
 use adopt::AdoptArgs;
 use rotate::RotateArgs;
 use show::ShowArgs;
-use verify::VerifyArgs;
 
 pub mod adopt;
 pub mod certificate;
+mod comparison;
 pub mod copies;
 pub(crate) mod credentials_secret;
 mod retire_secrets;
 pub mod rotate;
 pub(crate) mod show;
-pub mod verify;
 
 /// Show, check and change the Erlang cookie and the password
 ///
@@ -33,7 +32,6 @@ pub struct CredentialsArgs {
 #[derive(Debug, Subcommand)]
 pub enum CredentialsCommand {
     Show(ShowArgs),
-    Verify(VerifyArgs),
     Adopt(AdoptArgs),
     Rotate(RotateArgs),
 }
@@ -41,7 +39,6 @@ pub enum CredentialsCommand {
 pub(crate) fn run(args: &CredentialsArgs, context: &Context) -> Result<ExitCode> {
     match &args.command {
         CredentialsCommand::Show(args) => show::run(args, context),
-        CredentialsCommand::Verify(args) => verify::run(args, context),
         CredentialsCommand::Adopt(args) => adopt::run(args, context),
         CredentialsCommand::Rotate(args) => rotate::run(args, context),
     }

@@ -7,22 +7,27 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::certificate::Certificates;
+use super::comparison::{self, Comparison};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::error::{self, ErrorKind, Failure};
+use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release};
-use crate::release::credentials;
+use crate::release::credentials::{self, compare};
 use crate::release::observe::{StateQuery, fetch_state};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::text::{mqctl, text};
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
-/// Show fingerprints of the Erlang cookie and the password
+/// Compare the credentials of profile and brokers, or print them
 ///
-/// Shows the credentials of the profile and those of the Secret in the cluster. Equal fingerprints
-/// mean equal secrets. With `tls` in the profile, also shows the certificate and its authority.
+/// Shows fingerprints of the Erlang cookie and the password, for the profile and for the Secret in
+/// the cluster. Each running broker reports its cookie and tries a login. With `tls` in the profile,
+/// mqctl also shows the certificate and its authority.
+///
+/// Exit code 78 means that credentials differ, and 69 that a broker did not answer. --reveal asks
+/// no broker and compares nothing.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl credentials show prodmq              compare the fingerprints
@@ -45,6 +50,7 @@ struct CredentialsReport<'a> {
     /// mqctl's own Secret if the cluster has it, or why it could not be read.
     cluster: &'a Result<Option<SecretStore>>,
     certificates: Option<Certificates<'a>>,
+    comparison: Option<&'a Comparison>,
     /// Whether the secrets themselves are shown.
     reveal: bool,
 }
@@ -61,7 +67,11 @@ pub(crate) fn run(args: &ShowArgs, context: &Context) -> Result<ExitCode> {
     // The local secrets are shown even if the cluster cannot be read.
     let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]));
     let mut certificates = None;
+    let mut comparison = None;
     if let Ok(state) = &state {
+        if !args.reveal {
+            comparison = Some(comparison::fetch(context, &release, &local, state)?);
+        }
         certificates = Certificates::from_state(&release, state);
         credentials::warn_if_outdated(profile, &local.secrets, state);
     }
@@ -71,6 +81,7 @@ pub(crate) fn run(args: &ShowArgs, context: &Context) -> Result<ExitCode> {
         local: &local.secrets,
         cluster: &cluster,
         certificates,
+        comparison: comparison.as_ref(),
         reveal: args.reveal,
     };
     if context.json() {
@@ -82,18 +93,11 @@ pub(crate) fn run(args: &ShowArgs, context: &Context) -> Result<ExitCode> {
         output::print_result(report.page(profile));
     }
 
-    match &cluster {
-        Err(error) => {
-            output::print_error_and_hints_as_warning(error);
-            return Ok(error::kind_of(error).exit_code());
-        }
-        Ok(None) if !local.to_generate().is_empty() => {
-            let install = mqctl!["install", profile.name];
-            output::print_status(text![install, " generates the missing credentials"]);
-        }
-        Ok(_) => {}
+    if cluster?.is_none() && comparison.as_ref().is_none_or(|it| it.views.len() == 1) {
+        let install = mqctl!["install", profile.name];
+        output::print_status(text!["no Secret and no broker to compare with: ", install]);
     }
-    Ok(ExitCode::Success)
+    Ok(comparison.map_or(ExitCode::Success, |comparison| comparison.conclude(&release)))
 }
 
 /// Keeps `--reveal` from writing secrets into a log or a file by accident.
@@ -107,22 +111,29 @@ pub(crate) fn require_terminal() -> Result<()> {
 
 impl CredentialsReport<'_> {
     fn page(&self, profile: &Profile) -> Page {
-        let user = format!("user {}", profile.credentials.username);
-        let in_cluster = "Secret in the cluster";
-
-        let mut page = Page::from(Table::new([
-            [user.as_str(), "Erlang cookie", "password"].map(str::to_owned),
-            self.row("profile and secrets file", Some(self.local)),
-            match self.cluster {
-                Ok(secret) => self.row(in_cluster, secret.as_ref()),
-                Err(_) => [in_cluster, "unknown", "unknown"].map(str::to_owned),
-            },
-        ]));
+        let mut page = match self.comparison {
+            Some(comparison) => Page::from(compare::table(&comparison.views)),
+            None => Page::from(self.secrets_table(profile)),
+        };
         if let Some(certificates) = &self.certificates {
             page.blank();
             page.append(certificates.page());
         }
         page
+    }
+
+    fn secrets_table(&self, profile: &Profile) -> Table {
+        let password = format!("password of `{}`", profile.credentials.username);
+        let in_cluster = "Secret in the cluster";
+
+        Table::new([
+            ["place", "Erlang cookie", &password].map(str::to_owned),
+            self.row("profile and secrets file", Some(self.local)),
+            match self.cluster {
+                Ok(secret) => self.row(in_cluster, secret.as_ref()),
+                Err(_) => [in_cluster, "unknown", "unknown"].map(str::to_owned),
+            },
+        ])
     }
 
     fn row(&self, title: &str, secrets: Option<&SecretStore>) -> [String; 3] {
@@ -144,6 +155,10 @@ impl CredentialsReport<'_> {
         match self.cluster {
             Ok(secret) => json["cluster"] = self.secrets_json(secret.as_ref()),
             Err(error) => json["error"] = format!("{error:#}").into(),
+        }
+        if let Some(comparison) = self.comparison {
+            json["agree"] = comparison.agree.into();
+            json["witnesses"] = compare::to_json(&comparison.views);
         }
         if let Some(certificates) = &self.certificates {
             json["tls"] = certificates.to_json();

@@ -12,6 +12,7 @@ use super::steps::distribution;
 use crate::commands::backup::counts::Census;
 use crate::context::Context;
 use crate::engine::{Impact, Overview, Plan};
+use crate::kube::objects;
 use crate::profile::{self, Release, record};
 use crate::rabbitmq::broker::{self, Function};
 use crate::rabbitmq::queues::QueueType;
@@ -32,9 +33,20 @@ pub(super) fn fetch(
     change: &ReleaseChange<'_>,
     plan: &Plan,
 ) -> Option<Overview> {
-    change.state.stateful_set.as_ref().filter(|_| plan.changes())?;
+    let set = change.state.stateful_set.as_ref().filter(|_| plan.changes())?;
     let applied = record::decode(change.state.secret_annotations.profile.as_ref()?)?;
-    let rows = compare(&settings(&applied)?, &settings(&change.final_profile().text.0)?);
+    let running = broker_container(&set.manifest, change.release);
+
+    let mut old = settings(&applied)?;
+    let new = settings(&change.final_profile().text.0)?;
+    // The chart has chosen the resources that the old profile left out.
+    for path in new.keys().filter(|path| path[0] == "resources") {
+        if let Some(value) = running.pointer(&format!("/{}", path.join("/"))) {
+            old.entry(path.clone()).or_insert_with(|| entries(value));
+        }
+    }
+
+    let rows = compare(&old, &new);
     if rows.is_empty() {
         return None;
     }
@@ -52,7 +64,8 @@ pub(super) fn fetch(
     }
 
     let mut page = Page::from(Table::new(rows).indent(2));
-    let effects = effects(context, change, plan);
+    let mut effects = effects(context, change, plan);
+    effects.extend(changed_ports(change, running));
     if !effects.is_empty() {
         page.blank();
         page.table(Table::new(effects).indent(2));
@@ -103,6 +116,35 @@ fn compare(old: &Settings, new: &Settings) -> Vec<[Text; 2]> {
         );
     }
     rows
+}
+
+fn broker_container<'a>(set: &'a Value, release: &Release) -> &'a Value {
+    let containers = set["spec"]["template"]["spec"]["containers"].as_array();
+    let is_broker = |container: &&Value| container["name"] == *release.names.container;
+    containers.into_iter().flatten().find(is_broker).unwrap_or(&Value::Null)
+}
+
+/// `None` for the operator, which adds the ports itself.
+fn changed_ports(change: &ReleaseChange<'_>, running: &Value) -> Option<[String; 2]> {
+    let release = change.release;
+    let preview = change.preview().filter(|_| !release.profile.uses_operator())?;
+    let next = preview.rendered.iter().find(|object| {
+        objects::kind(object) == "StatefulSet"
+            && objects::name(object) == release.names.stateful_set
+    })?;
+    let [old, new] = [running, broker_container(next, release)].map(|container| {
+        let ports = container["ports"].as_array().into_iter().flatten();
+        ports.filter_map(|port| port["containerPort"].as_u64()).collect::<BTreeSet<_>>()
+    });
+
+    let mut changes = Vec::new();
+    for (verb, ports) in [("opens", &new - &old), ("closes", &old - &new)] {
+        let ports: Vec<String> = ports.iter().map(u64::to_string).collect();
+        if !ports.is_empty() {
+            changes.push(format!("{verb} {}", ports.join(", ")));
+        }
+    }
+    (!changes.is_empty()).then(|| ["ports".to_owned(), changes.join("; ")])
 }
 
 fn effects(context: &Context, change: &ReleaseChange<'_>, plan: &Plan) -> Vec<[String; 2]> {

@@ -201,7 +201,7 @@ impl<'a> Diagnosis<'a> {
         let passed = RULES.iter().filter(|(layer, _)| has_passed(layer)).count();
         if passed > 0 {
             let noun = if self.groups.is_empty() { "check" } else { "other check" };
-            page.line(text![Style::Good.text("√"), format!(" {} passed", count(passed, noun))]);
+            page.line(text![Style::Good.text("✓"), format!(" {} passed", count(passed, noun))]);
         }
 
         if !self.hidden.is_empty() {

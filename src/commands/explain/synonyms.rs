@@ -37,6 +37,11 @@ const SYNONYMS: &[Synonyms] = &[
         command: "upgrade NAME",
         effect: "applies a changed profile",
     },
+    Synonyms {
+        words: "user users vhost vhosts",
+        command: "help profile",
+        effect: "shows how `users` gives an application its login",
+    },
     Synonyms { words: "diff preview", command: "plan NAME", effect: "shows what would change" },
     Synonyms {
         words: "uninstall remove rm destroy down purge",
@@ -122,7 +127,7 @@ const SYNONYMS: &[Synonyms] = &[
     },
     Synonyms {
         words: "lint validate",
-        command: "profile check NAME",
+        command: "check --offline NAME",
         effect: "finds mistakes in a profile",
     },
     Synonyms {

@@ -61,7 +61,7 @@ impl InPlaceChange<'_> {
             self.before.chart_title()
         ));
         for layout in self.layouts {
-            let head = text!["  ", Style::Good.text("√"), format!(" {:<20} ", layout.what)];
+            let head = text!["  ", Style::Good.text("✓"), format!(" {:<20} ", layout.what)];
             page.fact(head, &layout.old);
         }
 

@@ -88,7 +88,7 @@ impl ListedProfile {
         match &self.profile {
             Ok(_) => Text::default(),
             Err(LoadError::Invalid(_)) => {
-                text!["has mistakes: ", mqctl!["profile", "check", name].offline()]
+                text!["has mistakes: ", mqctl!["check", "--offline", name].offline()]
             }
             Err(LoadError::Unreadable(_)) => "cannot be read".into(),
             Err(LoadError::ChartLookup(_)) => {

@@ -275,7 +275,7 @@ impl StatusReport<'_> {
                 })
             }
             (Some(false), _) => {
-                text!["they differ: ", mqctl!["credentials", "verify", profile.name]]
+                text!["they differ: ", mqctl!["credentials", "show", profile.name]]
             }
             (_, Some(backends)) => rabbitmq::not_tested(&backends).into(),
             (Some(true), None) if self.running().next().is_none() => {

@@ -640,7 +640,7 @@
   name: wrong-password
   patterns:
     - '(\w+ login refused|HTTP access denied): user ''(?<user>[^'']+)'' - invalid credentials'
-  run: mqctl credentials verify {name}
+  run: mqctl credentials show {name}
   risk: none; never delete the volumes to change the password
   minor: true
   source: seen with RabbitMQ 4.2.5

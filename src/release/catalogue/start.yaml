@@ -171,7 +171,7 @@
   name: cookie-rejected
   patterns:
     - Connection attempt from (disallowed )?node '?(?<node>[^' ]+)'?( rejected\. Invalid challenge reply| \*\*)
-  run: mqctl credentials verify {name}
+  run: mqctl credentials show {name}
   risk: none
   transient: true
   source: RabbitMQ documentation, Clustering Guide
@@ -183,7 +183,7 @@
   patterns:
     - Invalid challenge reply
     - TCP connection succeeded but Erlang distribution failed
-  run: mqctl credentials verify {name}
+  run: mqctl credentials show {name}
   risk: none
   transient: true
   source: RabbitMQ documentation, Clustering Guide

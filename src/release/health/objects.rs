@@ -47,7 +47,7 @@ impl Health<'_> {
         });
 
         let title = "the profile and mqctl's Secret have different credentials";
-        let verify = mqctl!["credentials", "verify", self.expected.profile];
+        let verify = mqctl!["credentials", "show", self.expected.profile];
         differs.then(|| Finding::error(ErrorCode::CredMismatch, title).fix(verify))
     }
 

@@ -128,7 +128,7 @@ fn adopt(world: &World, args: &[&str], secrets: &Credentials) {
 #[track_caller]
 fn assert_settled(world: &World) {
     world.assert_healthy();
-    world.mqctl(&["credentials", "verify", NAME]).expect(0);
+    world.mqctl(&["credentials", "show", NAME]).expect(0);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
 

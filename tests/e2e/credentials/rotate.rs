@@ -25,7 +25,7 @@ fn rotated(world: &World) {
     let old = with_messages(world);
     let pods = world.namespace.pods();
     let other_checkout = std::fs::read(world.secrets_file()).expect("the secrets file");
-    world.mqctl(&["credentials", "verify", NAME]).expect(0);
+    world.mqctl(&["credentials", "show", NAME]).expect(0);
 
     world.mqctl(&PASSWORD).expect(0);
     let new = world.credentials().agree();
@@ -64,7 +64,7 @@ pub(crate) fn accepted(world: &World, password: &str) -> String {
 fn assert_settled(world: &World) {
     world.assert_healthy();
     operator::assert_in_charge(world);
-    world.mqctl(&["credentials", "verify", NAME]).expect(0);
+    world.mqctl(&["credentials", "show", NAME]).expect(0);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
 

@@ -30,7 +30,7 @@ fn down(world: &mut World) {
         &["status", NAME],
         &["plan", NAME],
         &["doctor", NAME],
-        &["credentials", "verify", NAME],
+        &["credentials", "show", NAME],
         &["install", NAME, "--yes", "--timeout", "20s"],
         &["upgrade", NAME, "--yes", "--timeout", "20s"],
         &["credentials", "rotate", NAME, "--yes", "--timeout", "20s"],
@@ -56,7 +56,7 @@ fn down(world: &mut World) {
     world.read_profile();
     assert_eq!(world.profile["values"]["podManagementPolicy"], "Parallel");
     world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset"]).expect(0);
-    world.mqctl(&["credentials", "verify", NAME]).expect(0);
+    world.mqctl(&["credentials", "show", NAME]).expect(0);
 }
 
 /// The pods come back with the new password, which their probes use, while the volumes have the old

@@ -182,7 +182,7 @@ fn rotate_cookie(world: &World, family: Family) {
 
     rotated.expect(0);
     assert_ne!(world.credentials().agree(), before);
-    world.mqctl(&["credentials", "verify", NAME]).expect(0);
+    world.mqctl(&["credentials", "show", NAME]).expect(0);
 }
 
 /// The state of each pod after every change.

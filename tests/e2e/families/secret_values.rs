@@ -70,12 +70,12 @@ fn rotate_and_update_the_copy(world: &World) {
         .expect(0)
         .assert_stderr(&["Secret `apps`"]);
 
-    let verified = world.mqctl(&["credentials", "verify", NAME]).expect(78);
+    let verified = world.mqctl(&["credentials", "show", NAME]).expect(78);
     let hint =
         verified.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).expect("a hint");
     world.link_mqctl();
     World::run(world.command("sh").args(["-c", hint])).expect(0);
-    world.mqctl(&["credentials", "verify", NAME]).expect(0);
+    world.mqctl(&["credentials", "show", NAME]).expect(0);
 }
 
 fn can_log_in(world: &World, user: &str, password: &str) -> bool {

@@ -22,6 +22,7 @@ pub(super) fn tests() -> Vec<Test> {
         run(world, "echo 'extends: _base.yaml' >profiles/mq.yaml");
         world.install();
 
+        plan_in_words_of_the_profile(world);
         fresh_checkout(world);
         encrypted_secrets(world);
         delete_everything(world);
@@ -32,6 +33,15 @@ pub(super) fn tests() -> Vec<Test> {
 #[track_caller]
 fn run(world: &World, script: &str) -> String {
     World::run(&mut shell(world, script)).expect(0).stdout
+}
+
+fn plan_in_words_of_the_profile(world: &World) {
+    run(world, "echo 'plugins: [rabbitmq_mqtt]' >>profiles/mq.yaml");
+    let plan = world.mqctl(&PLAN).expect(2).stdout;
+    for words in ["+ plugins", "opens 1883", "must reconnect"] {
+        assert!(plan.contains(words), "{plan}");
+    }
+    run(world, "sed -i /plugins/d profiles/mq.yaml");
 }
 
 fn fresh_checkout(world: &World) {
@@ -58,7 +68,7 @@ fn encrypted_secrets(world: &mut World) {
     }
     run(
         world,
-        "chmod 644 profiles/mq.secrets.yaml && mqctl profile check mq && mqctl credentials rotate mq",
+        "chmod 644 profiles/mq.secrets.yaml && mqctl check --offline mq && mqctl credentials rotate mq",
     );
 
     let password = run(world, r#"sops decrypt --extract '["password"]' profiles/mq.secrets.yaml"#);

@@ -55,7 +55,7 @@ fn accepts_a_cookie_that_the_chart_leaves_to_the_volume() {
 fn asks_for_the_password_or_its_source() {
     let world = World::new();
     speak(&world, "");
-    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(65);
+    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
     assert!(
         run.stderr.contains("a chart without such a value needs `credentials.password`"),
         "{run}"

@@ -307,7 +307,7 @@ fn profile_list_does_not_read_charts() {
         run.calls.is_empty() && run.stdout.contains("chart not checked: mqctl inspect prodmq"),
         "{run}"
     );
-    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(69);
+    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(69);
     assert!(
         run.stderr.contains("no chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"),
         "{run}"

@@ -144,14 +144,9 @@ fn plugin_hints_begin_with_kubectl_mq() {
         (&["install", "prodmq", "--yes"], 0, "from this computer   kubectl mq connect prodmq\n"),
         (&["status", "prodmq"], 1, "install it: kubectl mq install prodmq\n"),
         (
-            &["credentials", "verify", "prodmq"],
-            0,
-            "no Secret and no broker to compare with: kubectl mq install prodmq\n",
-        ),
-        (
             &["credentials", "show", "prodmq"],
             0,
-            "kubectl mq install prodmq generates the missing credentials",
+            "no Secret and no broker to compare with: kubectl mq install prodmq\n",
         ),
         (&["explain", "VERSION-STEP"], 0, "\n    kubectl mq upgrade prodmq --to 4.3\n"),
     ] {

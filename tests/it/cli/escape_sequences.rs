@@ -57,7 +57,7 @@ fn removes_control_characters_from_output() {
         &["doctor", "prodmq"],
         &["plan", "prodmq"],
         &["logs", "prodmq"],
-        &["credentials", "verify", "prodmq"],
+        &["credentials", "show", "prodmq"],
         &["recover", "prodmq", "--evidence-only", "--dry-run"],
     ] {
         at_terminal(&world, args);

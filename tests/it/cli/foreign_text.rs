@@ -83,7 +83,7 @@ fn rejects_a_profile_whose_name_is_a_command() {
         "{status}"
     );
     let list = world.run(&["profile", "list"]);
-    assert!(list.stdout.contains("mqctl profile check 'shop;touch PWN;'"), "{list}");
+    assert!(list.stdout.contains("mqctl check --offline 'shop;touch PWN;'"), "{list}");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_hint_quotes_the_path_of_a_file() {
     world.write(&format!("{folder}/prodmq.yaml"), PROFILE);
     world.write(&format!("{folder}/prodmq.secrets.yaml"), "password: \"long-enough\"\n");
 
-    let check = ["profile", "check", "--profile", "a;touch PWN;b/prodmq.yaml"];
+    let check = ["check", "--offline", "--profile", "a;touch PWN;b/prodmq.yaml"];
     let refused = world.run(&check).assert_exit(65);
     let hint = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: ")).unwrap();
     assert!(world.shell(&format!("PATH=/bin; {hint}"), &[]).status().unwrap().success(), "{hint}");

@@ -39,7 +39,7 @@ pub fn assert_adopted(world: &World, run: &Transcript, cookie: &str, password: &
         );
     }
     assert!(!secret.contains("next-"), "{secret}");
-    world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
+    world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
     for again in [&["install", "prodmq"][..], &ADOPT] {
         let again = world.run(again).assert_exit(0);
         again.assert_unchanged();
@@ -205,7 +205,7 @@ fn names_the_value_for_a_source_that_mqctl_cannot_write() {
     let adopt = |args: &[&str]| world.run_with(("MQ_PASSWORD", "another-password"), args);
     assert_snapshot!(adopt(&ADOPT).assert_exit(0).output(), @"
     $ mqctl credentials adopt prodmq --yes   [exit 0]
-    adopted.     mqctl credentials verify prodmq
+    adopted.     mqctl credentials show prodmq
     test/rabbitmq/prodmq: credentials adopt: 2 to change, 0 to destroy
     warning: mqctl cannot write to $MQ_PASSWORD: store the password sha256:0cbf130646e2 there yourself (mqctl credentials show prodmq --reveal)
        0.0s prodmq.secrets.yaml written

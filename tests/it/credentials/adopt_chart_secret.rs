@@ -33,7 +33,7 @@ fn adopts_credentials_from_the_secret_of_the_chart() {
                     && text(&world, SECRET).contains(&objects::base64(secret))
             );
         }
-        world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
+        world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
         world.run(&["credentials", "adopt", "prodmq", "--yes"]).assert_exit(0).assert_unchanged();
     }
 }

@@ -40,7 +40,6 @@ fn rejects_unapproved_source_commands() {
         &["install", "prodmq", "--dry-run"],
         &["upgrade", "prodmq", "--yes"],
         &["credentials", "show", "prodmq"],
-        &["credentials", "verify", "prodmq"],
         &["credentials", "rotate", "prodmq", "--yes"],
     ] {
         world.run(args).assert_exit(64).assert_unchanged();
@@ -69,7 +68,7 @@ fn reads_a_release_despite_unapproved_commands() {
             "{run}"
         );
     }
-    let checked = world.run(&["profile", "check", "prodmq"]).assert_exit(0);
+    let checked = world.run(&["check", "--offline", "prodmq"]).assert_exit(0);
     assert!(
         checked.stdout.contains("command `./password.sh`: not run (--allow-commands runs it)"),
         "{checked}"
@@ -127,7 +126,7 @@ fn runs_a_command_in_the_folder_of_its_profile() {
         );
     }
 
-    let verify = ["credentials", "verify", "prodmq", "--allow-commands"];
+    let verify = ["credentials", "show", "prodmq", "--allow-commands"];
     world.run(&verify).assert_exit(0);
     std::os::unix::fs::symlink(
         world.path(own).join("prodmq.yaml"),
@@ -166,7 +165,7 @@ fn ignores_programs_in_the_git_configuration() {
     git(&["update-index", "--fsmonitor"]);
     fs::remove_file(world.path("work/profiles/runs")).ok();
     std::os::unix::fs::symlink("/usr/bin/git", world.path("bin/git")).unwrap();
-    for args in [&["plan", "prodmq"][..], &["profile", "check", "prodmq"]] {
+    for args in [&["plan", "prodmq"][..], &["check", "--offline", "prodmq"]] {
         world.run(args).assert_exit(0);
         assert_eq!(runs(&world), 0, "{args:?}");
     }

@@ -6,7 +6,7 @@ use crate::harness::objects::{PASSWORD, base64};
 use crate::harness::plain_helm::text;
 use crate::harness::world::{SECRETS_FILE, World};
 
-const VERIFY: [&str; 3] = ["credentials", "verify", "prodmq"];
+const SHOW: [&str; 3] = ["credentials", "show", "prodmq"];
 const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
 
 fn add_secret(world: &World, metadata: &Value, key: &str, content: &str) {
@@ -36,7 +36,7 @@ fn rotate_and_verify_name_the_secrets_that_keep_the_old_password() {
     assert!(!run.output().contains("unrelated") && !run.output().contains(PASSWORD), "{run}");
     assert!(run.changes().iter().all(|call| !call.args.contains(&"apps".to_owned())), "{run}");
 
-    let run = world.run(&VERIFY).assert_exit(78);
+    let run = world.run(&SHOW).assert_exit(78);
     assert!(
         run.stdout.contains("Secret apps/rabbitmq-password")
             && run.stdout.contains("Secret shop/url"),
@@ -45,7 +45,7 @@ fn rotate_and_verify_name_the_secrets_that_keep_the_old_password() {
 
     add_secret(&world, &json!({"name": "apps"}), "rabbitmq-password", &password(&world));
     world.remove("cluster/secret.shop");
-    world.run(&VERIFY).assert_exit(0);
+    world.run(&SHOW).assert_exit(0);
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn verify_forgets_the_copies_by_its_hint() {
     add_secret(&world, &json!({"name": "database"}), "password", PASSWORD);
     world.run(&ROTATE).assert_exit(0);
 
-    let run = world.run(&VERIFY).assert_exit(78);
+    let run = world.run(&SHOW).assert_exit(78);
     let hint = run
         .stderr
         .lines()
@@ -62,7 +62,7 @@ fn verify_forgets_the_copies_by_its_hint() {
         .unwrap()
         .trim_start_matches("hint: ");
     assert!(world.shell(hint, &[]).output().unwrap().status.success());
-    world.run(&VERIFY).assert_exit(0);
+    world.run(&SHOW).assert_exit(0);
 }
 
 #[test]

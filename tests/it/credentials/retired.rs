@@ -75,11 +75,7 @@ fn refuses_a_retired_cookie() {
 #[test]
 fn commands_that_compare_name_the_outdated_file() {
     let world = outdated_after(&[&ROTATE]);
-    for args in [
-        &["status", "prodmq"][..],
-        &["credentials", "verify", "prodmq"],
-        &["credentials", "show", "prodmq"],
-    ] {
+    for args in [&["status", "prodmq"][..], &["credentials", "show", "prodmq"]] {
         let output = world.run(args).output();
         assert!(output.contains("prodmq.secrets.yaml is outdated"), "{output}");
         assert!(output.contains("update it: mqctl credentials adopt prodmq"), "{output}");
@@ -136,7 +132,7 @@ fn replaces_a_retired_password_that_the_brokers_accept() {
 
     follow_hint(&world, &refused);
     assert_gone(&world, PASSWORD);
-    world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
+    world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
 }
 
 #[test]

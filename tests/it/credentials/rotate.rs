@@ -1,4 +1,4 @@
-//! `mqctl credentials verify` and `rotate`.
+//! `mqctl credentials show` and `rotate`.
 
 use insta::assert_snapshot;
 
@@ -7,16 +7,16 @@ use crate::harness::objects::{self, COOKIE, PASSWORD, PODS};
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
-const VERIFY: [&str; 3] = ["credentials", "verify", "prodmq"];
+const SHOW: [&str; 3] = ["credentials", "show", "prodmq"];
 const ROTATE: [&str; 4] = ["credentials", "rotate", "prodmq", "--yes"];
 const ROTATE_COOKIE: [&str; 5] = ["credentials", "rotate", "prodmq", "--cookie", "--yes"];
 
 #[test]
-fn verify_asks_all_brokers() {
-    let run = World::installed().run(&VERIFY).assert_exit(0);
+fn show_asks_all_brokers() {
+    let run = World::installed().run(&SHOW).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.output(), @"
-    $ mqctl credentials verify prodmq   [exit 0]
+    $ mqctl credentials show prodmq   [exit 0]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       Secret in the cluster         e79a…46     0cbf…e2
@@ -24,8 +24,7 @@ fn verify_asks_all_brokers() {
       broker prodmq-1               e79a…46     accepted
       broker prodmq-2               e79a…46     accepted
     ");
-    let json =
-        World::installed().run(&[&VERIFY[..], &["-o", "json"]].concat()).assert_exit(0).json();
+    let json = World::installed().run(&[&SHOW[..], &["-o", "json"]].concat()).assert_exit(0).json();
     assert_eq!(
         (json["agree"].as_bool(), json["witnesses"].as_array().map(Vec::len)),
         (Some(true), Some(2 + PODS.len()))
@@ -33,11 +32,11 @@ fn verify_asks_all_brokers() {
 }
 
 #[test]
-fn verify_marks_differences() {
+fn show_marks_differences() {
     let world = World::installed();
     world.secrets_file("ANOTHERCOOKIE", "another-password");
-    assert_snapshot!(world.run(&VERIFY).assert_exit(78).output(), @"
-    $ mqctl credentials verify prodmq   [exit 78]
+    assert_snapshot!(world.run(&SHOW).assert_exit(78).output(), @"
+    $ mqctl credentials show prodmq   [exit 78]
                                     cookie      password
       prodmq.secrets.yaml           deb8…55     5b6c…9c
       Secret in the cluster         e79a…46     0cbf…e2     <- differs
@@ -45,8 +44,8 @@ fn verify_marks_differences() {
       broker prodmq-1               e79a…46     refused     <- differs
       broker prodmq-2               e79a…46     refused     <- differs
     ");
-    assert_snapshot!(World::with_secrets().run(&VERIFY).assert_exit(0).output(), @"
-    $ mqctl credentials verify prodmq   [exit 0]
+    assert_snapshot!(World::with_secrets().run(&SHOW).assert_exit(0).output(), @"
+    $ mqctl credentials show prodmq   [exit 0]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
     no Secret and no broker to compare with: mqctl install prodmq
@@ -58,8 +57,8 @@ fn verify_marks_differences() {
 fn names_a_broker_that_does_not_answer() {
     let world = World::installed();
     world.remove("cluster/answer.prodmq-1");
-    assert_snapshot!(world.run(&VERIFY).assert_exit(69).output(), @"
-    $ mqctl credentials verify prodmq   [exit 69]
+    assert_snapshot!(world.run(&SHOW).assert_exit(69).output(), @"
+    $ mqctl credentials show prodmq   [exit 69]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       Secret in the cluster         e79a…46     0cbf…e2
@@ -77,9 +76,9 @@ fn shows_a_cookie_file_that_differs() {
     let mut answer = objects::broker_status("prodmq-2");
     answer["cookieFile"] = "ab".repeat(32).into();
     world.object("answer.prodmq-2", &answer);
-    let run = world.run(&VERIFY).assert_exit(78);
+    let run = world.run(&SHOW).assert_exit(78);
     assert_snapshot!(run.output(), @"
-    $ mqctl credentials verify prodmq   [exit 78]
+    $ mqctl credentials show prodmq   [exit 78]
                                     cookie      password
       prodmq.secrets.yaml           e79a…46     0cbf…e2
       Secret in the cluster         e79a…46     0cbf…e2
@@ -147,7 +146,7 @@ fn assert_everywhere(world: &World, run: &Transcript) -> Vec<String> {
         );
     }
     assert!(!object.contains("next-"), "{object}");
-    world.run(&VERIFY).assert_exit(0);
+    world.run(&SHOW).assert_exit(0);
     world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
     secrets
 }
@@ -242,7 +241,7 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
         world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
         let now = assert_everywhere(&world, &run);
         assert!(now[0] == COOKIE && now[1] != PASSWORD, "{run}");
-        world.run(&VERIFY).assert_exit(0);
+        world.run(&SHOW).assert_exit(0);
     }
 }
 

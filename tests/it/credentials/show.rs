@@ -11,11 +11,14 @@ const SHOW: [&str; 3] = ["credentials", "show", "prodmq"];
 fn shows_fingerprints_of_the_file_and_the_secret() {
     let run = World::installed().run(&SHOW).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @r"
+    assert_snapshot!(run.output(), @"
     $ mqctl credentials show prodmq   [exit 0]
-    user user                  Erlang cookie   password
-    profile and secrets file   e79a…46         0cbf…e2
-    Secret in the cluster      e79a…46         0cbf…e2
+                                    cookie      password
+      prodmq.secrets.yaml           e79a…46     0cbf…e2
+      Secret in the cluster         e79a…46     0cbf…e2
+      broker prodmq-0               e79a…46     accepted
+      broker prodmq-1               e79a…46     accepted
+      broker prodmq-2               e79a…46     accepted
     ");
 }
 
@@ -23,10 +26,9 @@ fn shows_fingerprints_of_the_file_and_the_secret() {
 fn shows_a_dash_for_a_missing_secret() {
     assert_snapshot!(World::new().run(&SHOW).assert_exit(0).output(), @"
     $ mqctl credentials show prodmq   [exit 0]
-    user user                  Erlang cookie   password
-    profile and secrets file   -               -
-    Secret in the cluster      -               -
-    mqctl install prodmq generates the missing credentials
+                                    cookie      password
+      prodmq.yaml                   -           -
+    no Secret and no broker to compare with: mqctl install prodmq
     ");
 }
 
@@ -35,6 +37,7 @@ fn prints_fingerprints_as_json() {
     let run = World::installed().run(&[&SHOW[..], &["-o", "json"]].concat()).assert_exit(0);
     assert_snapshot!(run.stdout, @r#"
     {
+      "agree": true,
       "apiVersion": "mqctl/v1",
       "cluster": {
         "erlangCookie": {
@@ -57,7 +60,54 @@ fn prints_fingerprints_as_json() {
         "context": "test",
         "namespace": "rabbitmq",
         "release": "prodmq"
-      }
+      },
+      "witnesses": [
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "password": {
+            "fingerprint": "sha256:0cbf130646e2"
+          },
+          "who": "prodmq.secrets.yaml"
+        },
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "password": {
+            "fingerprint": "sha256:0cbf130646e2"
+          },
+          "who": "Secret in the cluster"
+        },
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "password": {
+            "accepted": true
+          },
+          "who": "broker prodmq-0"
+        },
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "password": {
+            "accepted": true
+          },
+          "who": "broker prodmq-1"
+        },
+        {
+          "erlangCookie": {
+            "fingerprint": "sha256:e79a60fa4346"
+          },
+          "password": {
+            "accepted": true
+          },
+          "who": "broker prodmq-2"
+        }
+      ]
     }
     "#);
 }
@@ -95,12 +145,12 @@ fn shows_the_secrets_file_without_a_cluster() {
         "",
         "Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout",
     );
-    assert_snapshot!(world.run(&SHOW).assert_exit(69).output(), @r"
+    assert_snapshot!(world.run(&SHOW).assert_exit(69).output(), @"
     $ mqctl credentials show prodmq   [exit 69]
-    user user                  Erlang cookie   password
+    place                      Erlang cookie   password of `user`
     profile and secrets file   e79a…46         0cbf…e2
     Secret in the cluster      unknown         unknown
-    warning: `kubectl get`: Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout
+    error: `kubectl get`: Unable to connect to the server: dial tcp 10.0.0.1:6443: i/o timeout
     hint: kubectl cluster-info   # does the API server answer?
     see: mqctl explain UNREACHABLE
     ");

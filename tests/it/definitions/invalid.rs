@@ -24,10 +24,10 @@ fn defined(definitions: &Value, more: &str) -> World {
     world
 }
 
-/// Returns the output of `profile check`, and checks that `plan` reports the same errors.
+/// Returns the output of `check --offline`, and checks that `plan` reports the same errors.
 fn checked(definitions: &Value, more: &str, code: i32) -> String {
     let world = defined(definitions, more);
-    let said = world.run(&["profile", "check", "prodmq"]).assert_exit(code).output();
+    let said = world.run(&["check", "--offline", "prodmq"]).assert_exit(code).output();
     if code == 65 {
         let planned = refused(&world.run(&["plan", "prodmq"]), 65);
         let error = |text: &str| {
@@ -50,7 +50,7 @@ fn reports_users_with_default_or_unusable_passwords() {
         user("safe", SAFE),
     ]});
     assert_snapshot!(checked(&definitions, "", 65), @r#"
-    $ mqctl profile check prodmq   [exit 65]
+    $ mqctl check --offline prodmq   [exit 65]
     warning: `profiles/d.json:14`: `users[2].name`: `MQ_USER` is a placeholder: mqctl does not replace it; write the name
     warning: `profiles/d.json:20`: `users[3].password_hash`: administrator `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk
     warning: `profiles/d.json:27`: `users[4].password_hash`: user `short` cannot log in: the password hash has 10 bytes instead of 36; after the import: rabbitmqctl change_password short
@@ -90,7 +90,7 @@ fn reports_features_unknown_to_the_image_version() {
         "exchanges": [{"vhost": "/", "name": "e", "type": "x-no-such-type", "durable": true}],
     });
     assert_snapshot!(checked(&definitions, "", 65), @r#"
-    $ mqctl profile check prodmq   [exit 65]
+    $ mqctl check --offline prodmq   [exit 65]
     warning: `profiles/d.json:41`: `queues[1]`: `b` is neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl leaves it out
     error: profiles/d.json has 4 mistakes
       6:15  `exchanges[0].type`        exchange `e`: RabbitMQ 4.3 does not support `x-no-such-type`
@@ -124,7 +124,7 @@ fn reports_missing_plugins_and_references() {
         "bindings": [{"vhost": "/", "source": "even", "destination_type": "queue", "destination": "gone", "routing_key": "1"}],
     });
     assert_snapshot!(checked(&definitions, "", 65), @"
-    $ mqctl profile check prodmq   [exit 65]
+    $ mqctl check --offline prodmq   [exit 65]
     warning: `profiles/d.json:3`: `bindings[0]`: `gone` is not in the file, so mqctl leaves out the binding to it
     warning: `profiles/d.json:28`: `parameters[0].value.dest-queue`: shovel `copy` writes to the queue `refunds`, which is not in the file
     error: profiles/d.json has 7 mistakes
@@ -152,7 +152,7 @@ fn reports_null_values_that_rabbitmq_rejects() {
         ],
     });
     assert_snapshot!(checked(&definitions, "", 65), @"
-    $ mqctl profile check prodmq   [exit 65]
+    $ mqctl check --offline prodmq   [exit 65]
     error: profiles/d.json has 2 mistakes
       5:23  `policies[0].definition.max-length`   policy `/ limit`: RabbitMQ refuses `null`; write a value, or delete the key
      15:22  `queues[0].arguments.x-expires`   queue `/ a`: RabbitMQ refuses `null`; write a value, or delete the key

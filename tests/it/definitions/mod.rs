@@ -117,8 +117,8 @@ fn rejects_an_invalid_file_before_any_change() {
     ");
     std::fs::remove_file(world.path(FILE)).unwrap();
     assert!(refused(&world.run(&INSTALL), 65).contains("file not found"));
-    assert_snapshot!(refused(&world.run(&["profile", "check", "prodmq"]), 65), @"
-    $ mqctl profile check prodmq   [exit 65]
+    assert_snapshot!(refused(&world.run(&["check", "--offline", "prodmq"]), 65), @"
+    $ mqctl check --offline prodmq   [exit 65]
     error: `definitions`: `profiles/prodmq.definitions.json`: file not found
     hint: mqctl definitions export NAME --file FILE   # creates the file from running brokers
     ");
@@ -126,7 +126,7 @@ fn rejects_an_invalid_file_before_any_change() {
 
 #[test]
 fn profile_check_summarizes_the_definitions() {
-    let run = world().run(&["profile", "check", "prodmq"]).assert_exit(0);
+    let run = world().run(&["check", "--offline", "prodmq"]).assert_exit(0);
     assert!(
         run.stdout.contains("prodmq.definitions.json   ok: 1 virtual host, 1 user, 1 queue"),
         "{run}"

@@ -141,7 +141,7 @@ fn finds_each_problem_by_itself() {
 /// Returns the sections with findings.
 fn told(scenario: &Scenario) -> String {
     let page = scenario.page();
-    let told = page.lines().skip(2).filter(|line| !line.starts_with('√'));
+    let told = page.lines().skip(2).filter(|line| !line.starts_with('✓'));
     told.collect::<Vec<_>>().join("\n")
 }
 

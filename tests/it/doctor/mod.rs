@@ -95,7 +95,7 @@ fn needs_three_processes_and_one_per_pod() {
     $ mqctl doctor prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy · 3 of 3 brokers run
     stdout | 
-    stdout | √ N checks passed
+    stdout | ✓ N checks passed
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
@@ -149,7 +149,7 @@ fn prints_the_number_of_rules() {
     let world = healthy();
     let page = String::from_utf8(world.command(&DOCTOR).output().unwrap().stdout).unwrap();
 
-    assert!(page.contains(&format!("√ {} checks passed", RULES.len())), "{page}");
+    assert!(page.contains(&format!("✓ {} checks passed", RULES.len())), "{page}");
 
     let json = world.run(&[&DOCTOR[..], &["-o", "json"]].concat()).json();
     assert_eq!(json["checks"], RULES.len());
@@ -170,7 +170,7 @@ fn shows_the_cause_and_its_consequences() {
           risk:  none
           see:   mqctl explain IMG
 
-    √ N other checks passed
+    ✓ N other checks passed
     "#);
 }
 
@@ -206,7 +206,7 @@ fn reports_a_peer_whose_name_does_not_resolve() {
           risk:  none: the brokers continue by themselves when DNS works again
           see:   mqctl explain DNS
 
-    √ N other checks passed
+    ✓ N other checks passed
     ");
 }
 

@@ -179,7 +179,7 @@ fn reports_a_rejected_cookie_from_the_log() {
     let case = [
         "rmq-2 cannot connect to the other brokers: different Erlang cookie",
         words,
-        "mqctl credentials verify rmq",
+        "mqctl credentials show rmq",
     ];
     told(&rejected("rabbit@rmq-2"), ErrorCode::Cookie, case);
     assert_eq!(

@@ -250,7 +250,7 @@ fn ignores_differences_between_clocks() {
         &["status", "prodmq"][..],
         &["install", "prodmq"],
         &["plan", "prodmq"],
-        &["credentials", "verify", "prodmq"],
+        &["credentials", "show", "prodmq"],
     ] {
         let (right, wrong) = (World::installed(), World::installed());
         in_the_future(&wrong);

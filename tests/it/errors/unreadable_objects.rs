@@ -108,6 +108,6 @@ fn does_not_confirm_credentials_without_an_answer() {
         "",
         "Error from server (Forbidden): pods \"prodmq-0\" is forbidden",
     );
-    let run = world.run(&["credentials", "verify", "prodmq", "-o", "json"]).assert_exit(69);
+    let run = world.run(&["credentials", "show", "prodmq", "-o", "json"]).assert_exit(69);
     assert!(run.json()["agree"].is_null(), "{run}");
 }

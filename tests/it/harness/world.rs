@@ -342,10 +342,10 @@ fn without_varying_fields(line: &str) -> String {
     })
 }
 
-/// Replaces the number in the doctor's `√ N checks`, which changes with each new rule.
+/// Replaces the number in the doctor's `✓ N checks`, which changes with each new rule.
 pub fn without_check_counts(text: &str) -> String {
-    static COUNT: LazyLock<Regex> = LazyLock::new(|| Regex::new("√ [0-9]+ ").unwrap());
-    COUNT.replace_all(text, "√ N ").into_owned()
+    static COUNT: LazyLock<Regex> = LazyLock::new(|| Regex::new("✓ [0-9]+ ").unwrap());
+    COUNT.replace_all(text, "✓ N ").into_owned()
 }
 
 /// Removes the date from the name of a backup.

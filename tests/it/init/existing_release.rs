@@ -177,7 +177,7 @@ fn finds_credentials_behind_env_from() {
 fn finds_own_profiles_in_parent_folders() {
     let world = World::new();
     let is_found_from = |folder: &str| {
-        let mut check = world.command(&["profile", "check", "prodmq"]);
+        let mut check = world.command(&["check", "--offline", "prodmq"]);
         check.current_dir(world.path(folder)).output().unwrap().status.success()
     };
     fs::create_dir_all(world.path("work/apps/shop/.git")).unwrap();

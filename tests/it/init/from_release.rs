@@ -372,7 +372,7 @@ fn resumes_after_a_kill_at_any_change() {
         &STABLE,
         |world| {
             canaries(world, &world.run(&STABLE).assert_exit(0));
-            world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
+            world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
         },
     );
 }
@@ -455,7 +455,7 @@ fn creates_the_profile_folder() {
     let run = world.run(&STABLE).assert_exit(0);
     canaries(&world, &run);
     assert!(fields(&world).contains("ref: ../charts/stable-like\n"), "{run}");
-    world.run(&["credentials", "verify", "prodmq"]).assert_exit(0);
+    world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
 }
 
 /// Shells complete the name of a folder this way, and Helm accepts it.
@@ -519,5 +519,5 @@ fn accepts_a_profile_name_other_than_the_release() {
         run.stdout.lines().next().unwrap(),
         "profiles/shop.yaml is written.   mqctl plan shop     mqctl upgrade shop"
     );
-    world.run(&["credentials", "verify", "shop"]).assert_exit(0);
+    world.run(&["credentials", "show", "shop"]).assert_exit(0);
 }

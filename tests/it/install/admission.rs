@@ -60,7 +60,7 @@ fn rejects_invalid_objects_before_any_change() {
 fn rejects_node_ports_outside_the_allowed_range() {
     let world = World::with_secrets();
     speak(&world, "bitnami", ", service: {type: NodePort, nodePorts: {amqp: '35600'}}");
-    for command in [&["profile", "check", "prodmq"][..], &["plan", "prodmq"]] {
+    for command in [&["check", "--offline", "prodmq"][..], &["plan", "prodmq"]] {
         let run = world.run(command).assert_exit(0);
         assert!(
             run.to_string().contains("`values.service.nodePorts.amqp`: node port 35600 is outside"),
@@ -89,7 +89,7 @@ fn ignores_policies_of_another_namespace() {
 fn checks_the_values_schema_without_helm() {
     let world = World::new();
     world.profile("prodmq", &format!("{PROFILE}image: {{tag: 3.13.7-management-alpine}}\nvalues: {{users: [{{secret: orders, passwordKey: AMQP_PASSWORD}}]}}\n"));
-    let run = world.run(&["profile", "check", "prodmq"]).assert_exit(65);
+    let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(65);
     assert!(run.calls.iter().all(|call| call.program == "git"), "{run}");
     assert!(
         run.stderr.contains("`values.users`   unknown key; ")
@@ -114,7 +114,7 @@ fn with_values(values: &str) -> World {
 
 #[test]
 fn rejects_a_listener_without_a_service_port() {
-    let run = with_tls().run(&["profile", "check", "prodmq"]).assert_exit(0);
+    let run = with_tls().run(&["check", "--offline", "prodmq"]).assert_exit(0);
     assert!(
         run.stderr.contains("`web_mqtt.ssl.port` opens port 15676, but no Service has this port"),
         "{run}"

@@ -223,7 +223,7 @@ fn prints_the_report_as_json() {
       "failed": null,
       "kind": "Report",
       "notReached": [],
-      "outcome": "done or healthy",
+      "outcome": "Success",
       "target": {
         "context": "test",
         "namespace": "rabbitmq",

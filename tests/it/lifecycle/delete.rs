@@ -169,7 +169,7 @@ fn a_failed_step_stops_the_delete() {
         "stop prodmq-0",
         "helm uninstall"
       ],
-      "outcome": "timed out, safe to run again",
+      "outcome": "TimedOut",
       "target": {
         "context": "test",
         "namespace": "rabbitmq",

@@ -105,10 +105,10 @@ fn keeps_volumes_if_the_new_chart_can_use_them() {
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @r#"
     builtin 1.1.0 can use the volumes of prodmq (cloudpirates rabbitmq-0.21.18); nothing was changed
-      √ node                 rabbit@prodmq-0.prodmq-headless
-      √ volume claim         data-prodmq-0
-      √ data on the volume   mnesia
-      √ user id              999
+      ✓ node                 rabbit@prodmq-0.prodmq-headless
+      ✓ volume claim         data-prodmq-0
+      ✓ data on the volume   mnesia
+      ✓ user id              999
     to change the chart in place, without moving messages:
       1  mqctl delete prodmq      # keeps the volumes and the Secret; disconnects all clients
       2  in profiles/prodmq.yaml, replace `chart` and the `values` of the old chart with:

@@ -31,7 +31,7 @@ fn rejects_unresolved_references_in_the_profile() {
     ");
     let accepted = "format: 1\nnamespace: rabbitmq\ncredentials: {password: {command: [/bin/sh, -c, 'echo ${HOME}']}}\n";
     assert_eq!(
-        with_profile(accepted).run(&["profile", "check", "prodmq", "--no-sources"]).code,
+        with_profile(accepted).run(&["check", "--offline", "prodmq", "--no-sources"]).code,
         Some(0)
     );
 }
@@ -50,7 +50,7 @@ fn rejects_unresolved_references_in_the_secrets_file() {
         world.write(SECRETS_FILE, &format!("erlangCookie: {cookie}\npassword: {password}\n"));
         let mode = std::fs::Permissions::from_mode(0o600);
         std::fs::set_permissions(world.path(SECRETS_FILE), mode).unwrap();
-        for command in [&["profile", "check", "prodmq"][..], &INSTALL] {
+        for command in [&["check", "--offline", "prodmq"][..], &INSTALL] {
             let run = world.run(command);
             assert_eq!(run.code, Some(65), "{run}");
             run.assert_unchanged();
@@ -69,7 +69,7 @@ fn rejects_unresolved_references_from_a_source() {
     );
     let run = world.run_with(
         ("MQ_PASSWORD", "ref+vault://team/mq#/password"),
-        &["profile", "check", "prodmq"],
+        &["check", "--offline", "prodmq"],
     );
     assert_eq!(run.code, Some(65), "{run}");
     assert!(run.stderr.contains("it is a reference or a variable that was not replaced"), "{run}");

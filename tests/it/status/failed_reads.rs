@@ -201,7 +201,7 @@ fn counts_only_completed_checks() {
           risk:  none
           see:   mqctl explain SCALED-TO-ZERO
 
-    √ N other checks passed
+    ✓ N other checks passed
     not checked: admission, scheduling, volumes, image, container start, boot, cluster, broker, access, applications (the cluster is stopped: zero replicas)
     next: mqctl doctor prodmq --wait --timeout 2m   # shows whether the brokers come up
     ");
@@ -217,7 +217,7 @@ fn counts_only_completed_checks() {
     assert_snapshot!(unread.stdout, @"
     test / rabbitmq / prodmq     unknown · 2 of 3 brokers run, 1 did not answer
 
-    √ N checks passed
+    ✓ N checks passed
     unknown: client and helm (`helm list` failed)
     unknown: container start, boot, cluster, broker, access, applications (`kubectl exec prodmq-1` failed)
     not read: helm list, kubectl exec prodmq-1: timed out

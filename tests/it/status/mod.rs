@@ -275,7 +275,7 @@ fn reports_different_secrets_as_degraded() {
     world.secrets_file("ANOTHERCOOKIE", PASSWORD);
     let run = world.run(&["status", "prodmq"]).assert_exit(1);
     assert!(
-        run.stdout.contains("credentials   they differ: mqctl credentials verify prodmq"),
+        run.stdout.contains("credentials   they differ: mqctl credentials show prodmq"),
         "{run}"
     );
     let json = world.run(&["status", "prodmq", "-o", "json"]).assert_exit(1).json();

@@ -135,7 +135,7 @@ fn note_boot(input: &AdoptionInput<'_>, step: Step) -> Step {
 fn next_step(input: &AdoptionInput<'_>) -> Text {
     let name = &input.release.profile.name;
     if input.adoption.booted {
-        return text!["adopted.     ", mqctl!["credentials", "verify", name]];
+        return text!["adopted.     ", mqctl!["credentials", "show", name]];
     }
 
     let mut next = text![

@@ -108,7 +108,7 @@ fn cure_disk(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Text> {
     }
 
     let doubled = Setting::new(Place::VolumeSize, &[], format!("{}Mi", 2 * size / MI));
-    let upgrade = mqctl!["upgrade", snapshot.profile.name, "--recreate-statefulset"];
+    let upgrade = mqctl!["upgrade", snapshot.profile.name];
     let fix = text![in_profile(snapshot, &[doubled]), ", then: ", upgrade];
     Some(with_remark(fix, "if the StorageClass allows expansion"))
 }

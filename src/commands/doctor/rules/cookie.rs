@@ -81,7 +81,7 @@ fn rejected_peer(snapshot: &Snapshot) -> Option<Finding> {
 
             let finding = wrong_cookie(&[wrong.name()])
                 .evidence(format!("log of {}: {}", broker.name(), events::without_stamp(line)))
-                .fix(mqctl!["credentials", "verify", snapshot.profile.name]);
+                .fix(mqctl!["credentials", "show", snapshot.profile.name]);
             return Some(finding);
         }
     }

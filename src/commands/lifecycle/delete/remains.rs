@@ -157,7 +157,7 @@ impl<'a> Remains<'a> {
         plan.steps.push(
             Step::destroys(&title, "if nothing else is in it")
                 .action(DeleteEmptyNamespace)
-                .done(format!("{title} deleted")),
+                .done(format!("{title} is being deleted")),
         );
 
         plan.summary = "delete the release and all that belongs to it".into();

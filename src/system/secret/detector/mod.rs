@@ -1,5 +1,5 @@
 //! Decides whether a key names a secret and whether a text contains one. `plan`, `inspect`,
-//! `profile check` and `init --from-release` all use these rules. In case of doubt, the text counts
+//! `check --offline` and `init --from-release` all use these rules. In case of doubt, the text counts
 //! as secret.
 
 use base64::Engine as _;

@@ -1,12 +1,11 @@
-//! `mqctl profile check NAME`: checks the profile, its secrets file and its sources of secrets
-//! without a cluster.
+//! Checks the profile, its secrets file and its sources of secrets without a cluster.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use clap::Args;
 use serde_json::{Value, json};
 
+use super::CheckArgs;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -23,33 +22,13 @@ use crate::ui::output;
 use crate::ui::page::{Page, Table};
 use crate::ui::prompt::Interactivity;
 
-/// Check a profile and its secrets without a cluster
-///
-/// Reports all mistakes of the profile and its definitions file at once, with line, column and
-/// field. Exit code 65 means that there are mistakes, and 69 that Helm could not read the chart.
-///
-/// mqctl also checks the secrets file. Only its owner may have access to it, and Git must not track
-/// it.
-///
-/// If the profile names sources for secrets, mqctl checks that they return usable values, and never
-/// prints them. It runs only commands that you have approved, or all with --allow-commands. `mqctl
-/// credentials verify` checks secrets that are in the cluster.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  mqctl profile check prodmq                                     check profiles/prodmq.yaml
-  mqctl profile check --profile profiles/prodmq.yaml -o json     check another file
-  mqctl profile check prodmq --no-sources                        skip its secret sources")]
-pub struct CheckArgs {
-    /// Profile name (reads profiles/NAME.yaml)
-    #[arg(value_name = "NAME")]
-    pub name: Option<String>,
-    /// Do not read the secret sources: variables, files and commands
-    #[arg(long)]
-    pub no_sources: bool,
+/// The mistakes in the files of a profile, as one error.
+pub(super) fn find_mistakes(path: &Path, args: &CheckArgs, context: &Context) -> Option<Failure> {
+    ProfileCheck::new(path.to_owned(), args, context).failure()
 }
 
-pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
+/// `mqctl check --offline`
+pub(super) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     let path = context.profile_path(args.name.as_deref())?;
     let check = ProfileCheck::new(path, args, context);
     let failure = check.failure();

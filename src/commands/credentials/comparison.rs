@@ -1,0 +1,93 @@
+//! Compares the credentials of the profile with those of the Secret and of each running broker.
+
+use anyhow::Result;
+
+use super::copies::{self, PasswordCopy};
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::profile::Release;
+use crate::release::credentials::compare::{self, CredentialView};
+use crate::release::credentials::{ResolvedCredentials, broker_check};
+use crate::release::state::{COPIES_ANNOTATION, ClusterState};
+use crate::system::secret::SecretKind;
+use crate::ui::output;
+
+pub(super) struct Comparison {
+    pub(super) views: Vec<CredentialView>,
+    /// `None` if nothing differs, but a broker did not answer.
+    pub(super) agree: Option<bool>,
+    outdated: Vec<PasswordCopy>,
+}
+
+impl Comparison {
+    /// Warns of outdated copies of the password, and returns the exit code.
+    pub(super) fn conclude(&self, release: &Release) -> ExitCode {
+        report_outdated(release, &self.outdated);
+        match self.agree {
+            Some(true) => ExitCode::Success,
+            Some(false) => ExitCode::Mismatch,
+            None => ExitCode::Unreachable,
+        }
+    }
+}
+
+pub(super) fn fetch(
+    context: &Context,
+    release: &Release,
+    local: &ResolvedCredentials,
+    state: &ClusterState,
+) -> Result<Comparison> {
+    let Release { profile, target, .. } = release;
+    let user = &profile.credentials.username;
+    let answers = broker_check::ask(context, target, user, state.running(), &local.secrets)?;
+
+    let mut views = vec![compare::local(local, profile)];
+    views.extend(state.secret.as_ref().map(compare::cluster));
+    for (pod, answer) in &answers {
+        match answer {
+            Ok(answer) => views.extend(compare::pod(pod, answer)),
+            Err(error) => {
+                output::print_warning(format!("{pod} runs but did not answer: {error}"));
+                views.push(compare::unreachable(pod));
+            }
+        }
+    }
+
+    let password = state.secret.as_ref().unwrap_or(&local.secrets).get(SecretKind::Password);
+    let outdated = match password {
+        Some(password) => copies::outdated(&context.tools, release, state, password)?,
+        None => Vec::new(),
+    };
+    views.extend(outdated.iter().map(|copy| compare::outdated_copy(&copy.id())));
+
+    let agree = if !compare::mismatches(&views).is_empty() {
+        Some(false)
+    } else if answers.iter().all(|(_, answer)| answer.is_ok()) {
+        Some(true)
+    } else {
+        None
+    };
+
+    Ok(Comparison { views, agree, outdated })
+}
+
+fn report_outdated(release: &Release, outdated: &[PasswordCopy]) {
+    if outdated.is_empty() {
+        return;
+    }
+
+    for copy in outdated {
+        let PasswordCopy { secret, key, .. } = copy;
+        output::print_warning(format!(
+            "Secret `{secret}` has an old password in `{key}`: applications that read it cannot \
+             log in"
+        ));
+        if copy.is_plain() {
+            output::print_hint(copy.update_command(release));
+        }
+    }
+
+    let removal = format!("{COPIES_ANNOTATION}-");
+    let forget = release.target.kubectl(&["annotate", "secret", &release.names.secret, &removal]);
+    output::print_hint(forget.comment("if no application of this release reads them"));
+}
