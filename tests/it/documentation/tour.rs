@@ -1,6 +1,6 @@
 //! Runs `docs/tour.md` with fake versions of helm and kubectl, and compares the output.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::examples::run_example;
 use crate::expose::broker;
@@ -46,8 +46,20 @@ pub fn world() -> World {
 fn tour_prints_the_documented_output() {
     let world = world();
     for stop in stops() {
+        if stop.command.starts_with("mqctl upgrade") {
+            add_default_memory(&world);
+        }
         run_example(&world, &stop);
     }
+}
+
+/// The StatefulSet of the stand-in has no container.
+fn add_default_memory(world: &World) {
+    let set = std::fs::read(world.path("cluster/statefulset.prodmq")).unwrap();
+    let mut set: Value = serde_json::from_slice(&set).unwrap();
+    set["spec"]["template"]["spec"]["containers"] =
+        json!([{"name": "rabbitmq", "resources": {"limits": {"memory": "1Gi"}}}]);
+    world.object("statefulset.prodmq", &set);
 }
 
 #[test]
