@@ -24,7 +24,7 @@ fn with_limits(watermark: u64, disk_limit: u64) -> Scenario {
 fn adds_memory_and_disk_space_if_the_limits_are_usual() {
     assert_snapshot!(steps(&with_limits(245 << 20, 128 << 20)), @r#"
     {"profile":{"storage":{"size":"2048Mi"}}}
-    {"command":"mqctl upgrade rmq --recreate-statefulset"}
+    {"command":"mqctl upgrade rmq"}
     {"profile":{"values":{"resources":{"limits":{"memory":"1024Mi"}}}}}
     {"command":"mqctl upgrade rmq"}
     "#);
@@ -49,7 +49,7 @@ fn makes_the_statefulset_parallel_if_the_alarm_blocks_its_rollout() {
     scenario.pod(0)["status"]["containerStatuses"][0]["ready"] = json!(false);
     assert_snapshot!(steps(&scenario), @r#"
     {"profile":{"storage":{"size":"2048Mi"}}}
-    {"command":"mqctl upgrade rmq --recreate-statefulset"}
+    {"command":"mqctl upgrade rmq"}
     {"profile":{"values":{"podManagementPolicy":"Parallel"}}}
     {"profile":{"values":{"resources":{"limits":{"memory":"1024Mi"}}}}}
     {"command":"mqctl upgrade rmq --recreate-statefulset"}
