@@ -22,7 +22,7 @@ use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, format_number, format_rate, named};
 use crate::ui::page::{Page, Table};
 
-/// Fewer idle connections are no note, because each publisher that waits has one.
+/// Fewer idle connections or channels are no note, because each publisher that waits has one.
 const NOTABLE_IDLE: usize = 10;
 
 /// List the connections by application
@@ -178,9 +178,14 @@ fn notes(applications: &Applications, group: &[&ClientId]) -> Vec<String> {
     let traffic = &applications.traffic;
     let mut notes = Vec::new();
 
-    let idle = traffic.sum(group, |client| client.idle_connections);
-    if idle >= NOTABLE_IDLE && !traffic.window.is_zero() && !traffic.lacks_statistics {
-        notes.push(format!("{} idle", format_number(idle)));
+    if !traffic.window.is_zero() && !traffic.lacks_statistics {
+        let connections = traffic.sum(group, |client| client.idle_connections);
+        let channels = traffic.sum(group, |client| client.idle_channels);
+        if connections >= NOTABLE_IDLE {
+            notes.push(format!("{} idle", format_number(connections)));
+        } else if channels >= NOTABLE_IDLE {
+            notes.push(count(channels, "idle channel"));
+        }
     }
 
     for (number, noun) in [

@@ -132,12 +132,14 @@ details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
             true -> mqctl_files:folder_size(osiris_log:directory(map_get(name, amqqueue:get_type_state(Queue))));
             false -> maps:get(message_bytes, Facts, 0)
         end,
-    MayHoldDeadLetters = is_map(Counts) andalso map_get(ready, Counts) > 0 andalso map_get(consumers, Counts) =:= 0,
+    Settings = mqctl_queues:settings(Queue),
+    IsUnconsumed = is_map(Counts) andalso map_get(ready, Counts) > 0 andalso map_get(consumers, Counts) =:= 0,
     #{
-      settings => mqctl_queues:settings(Queue),
+      settings => Settings,
+      deadLetterTargets => dead_letter_targets(Name, IsUnconsumed andalso Settings),
       policies => [ mqctl_text:from_bytes(Policy) || Policy <- [rabbit_policy:name(Queue), rabbit_policy:name_op(Queue)], is_binary(Policy) ],
       bindings => [ [mqctl_text:from_bytes(Exchange), mqctl_text:from_bytes(Key)]
-                    || IsNamed orelse MayHoldDeadLetters,
+                    || IsNamed orelse IsUnconsumed,
                        {binding, {resource, _, _, Exchange}, Key, _, _} <- rabbit_binding:list_for_destination(Name) ],
       owner => hd([ mqctl_channels:id(Owner) || Owner <- [amqqueue:get_exclusive_owner(Queue)], is_pid(Owner) ] ++ [null]),
       members => [ [Broker, Role] || IsNamed, Type =/= other, {Broker, Role} <- mqctl_queues:roles(Queue) ],
@@ -149,3 +151,17 @@ details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
                 messagesInMemory => maps:get(messages_ram, Facts, 0)
                }
      }.
+
+
+%% The queues that dead letters can reach, or `null` if only the messages or further exchanges tell.
+dead_letter_targets(_Name, #{<<"dead-letter-exchange">> := <<>>, <<"dead-letter-routing-key">> := Key}) ->
+    [Key];
+dead_letter_targets({resource, Vhost, _, _}, #{<<"dead-letter-exchange">> := Exchange}) when is_binary(Exchange), Exchange =/= <<>> ->
+    Bindings = rabbit_binding:list_for_source(rabbit_misc:r(Vhost, exchange, mqctl_text:to_bytes(Exchange))),
+    Queues = [ mqctl_text:from_bytes(Queue) || {binding, _, _, {resource, _, queue, Queue}, _} <- Bindings ],
+    case length(Queues) =:= length(Bindings) of
+        true -> lists:usort(Queues);
+        false -> null
+    end;
+dead_letter_targets(_Name, _Settings) ->
+    null.

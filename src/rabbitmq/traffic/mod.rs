@@ -202,7 +202,7 @@ impl Traffic {
             for held in &pending.held {
                 let flow = flows.entry((&pending.channel, &held.queue)).or_default();
                 flow.held = held.messages;
-                flow.waited = if flow.held == flow.prefetch { held.newest } else { held.oldest };
+                flow.waited = if flow.has_used_up_prefetch() { held.newest } else { held.oldest };
             }
         }
 

@@ -25,6 +25,8 @@ pub struct QueueTraffic {
 
     /// Arguments and policies together, with the keys of a policy.
     pub settings: BTreeMap<String, Value>,
+    /// The queues that the dead letters of a queue without consumers can reach. `None` if unknown.
+    pub dead_letter_targets: Option<Vec<String>>,
     pub policies: Vec<String>,
     /// Exchange and routing key.
     pub bindings: Vec<(String, String)>,
@@ -80,6 +82,10 @@ pub struct Flow {
 impl Flow {
     pub fn is_publisher(&self) -> bool {
         self.published.total > 0
+    }
+
+    pub fn has_used_up_prefetch(&self) -> bool {
+        self.held == self.prefetch
     }
 
     /// Also true for a client that fetches single messages.

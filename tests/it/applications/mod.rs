@@ -68,6 +68,19 @@ fn prints_the_pages() {
 }
 
 #[test]
+fn notes_idle_channels_on_one_connection() {
+    let world = changed(|sample| {
+        let busy = sample["pending"][1]["channel"].as_str().unwrap().to_owned();
+        let channels = &mut sample["connections"]["channels"];
+        for number in 0..50 {
+            channels[format!("leaked-{number}")] = channels[&busy].clone();
+        }
+    });
+    let page = world.run(&["clients", "list"]).assert_exit(0).stdout;
+    assert!(page.contains("50 idle channels"), "{page}");
+}
+
+#[test]
 fn prints_the_pages_as_json() {
     let world = misbehaving();
     for (command, kind) in [
@@ -113,6 +126,74 @@ fn spares_a_stream_a_delay_and_a_consumer_that_has_just_begun() {
         }
     });
     assert_eq!(finding(&recent, "UNACKED"), Value::Null);
+}
+
+#[test]
+fn a_queue_whose_messages_expire_into_a_dead_end_is_no_delay() {
+    let expiring_into = |target: &str| {
+        let world = changed(|sample| {
+            let invoices = queue(sample, "invoices");
+            invoices["settings"] = json!({"message-ttl": 60000, "dead-letter-exchange": "x"});
+            invoices["deadLetterTargets"] = json!([target]);
+        });
+        finding(&world, "NO-CONSUMER")["subjects"].take()
+    };
+
+    assert_eq!(expiring_into("orders"), Value::Null);
+    assert_eq!(expiring_into("orders.dead"), json!(["invoices"]));
+    assert_eq!(expiring_into("unused"), json!(["invoices"]));
+}
+
+#[test]
+fn a_consumer_that_may_be_slow_is_watched_before_it_is_closed() {
+    let waiting_for = |seconds: u64| {
+        changed(|sample| {
+            let emails = &mut sample["pending"][1];
+            emails["held"][0]["messages"] = json!(143);
+            emails["held"][0]["oldest"] = json!(seconds);
+            let earlier = json!(["acknowledged", emails["channel"], ["/", "emails"], [7, 0, 0.0]]);
+            sample["flows"].as_array_mut().unwrap().push(earlier);
+        })
+    };
+    assert_eq!(finding(&waiting_for(120), "UNACKED"), Value::Null);
+
+    let world = waiting_for(400);
+    let finding = finding(&world, "UNACKED");
+    assert!(finding["message"].as_str().unwrap().ends_with("slowly or never"), "{finding}");
+    let watch: Vec<&str> = finding["steps"][0]["command"].as_str().unwrap().split(' ').collect();
+    world.run(&watch[1..]).assert_exit(0).assert_unchanged();
+}
+
+#[test]
+fn unacknowledged_messages_do_not_fill_a_queue() {
+    let is_full = |ready: u64| {
+        let world = changed(|sample| {
+            let readings = queue(sample, "readings");
+            readings["settings"]["overflow"] = json!("reject-publish");
+            readings["counts"] = json!({"ready": ready, "unacked": 60, "consumers": 1});
+        });
+        world.run(&DOCTOR).stdout.contains("`readings` is full")
+    };
+    assert_eq!([0, 10].map(is_full), [false, true]);
+}
+
+#[test]
+fn answers_over_direct_reply_to_are_no_loss() {
+    let severity = |version: &str, role: &str, name: &str| {
+        let world = changed(|sample| {
+            let flows = sample["flows"].as_array_mut().unwrap();
+            flows.retain(|flow| flow[0] != "unroutable");
+            let sender = flows.iter().find(|flow| flow[0] == role && flow[2][1] == name).unwrap();
+            flows.push(json!(["unroutable", sender[1], ["/", ""], [62, 4, 1.0]]));
+        });
+        let probe = std::fs::read_to_string(world.path("cluster/probe.prodmq-0")).unwrap();
+        world.write("cluster/probe.prodmq-0", &probe.replace("4.3.6", version));
+        finding(&world, "UNROUTABLE")["severity"].take()
+    };
+
+    assert_eq!(severity("4.0.5", "delivered", "emails"), "information");
+    assert_eq!(severity("4.3.6", "delivered", "emails"), "warning");
+    assert_eq!(severity("4.0.5", "published", "invoices"), "warning");
 }
 
 #[test]

@@ -13,6 +13,7 @@ import pika
 END = time.monotonic() + 1200
 CLASSIC = {"x-queue-type": "classic"}
 QUORUM = {"x-queue-type": "quorum"}
+AN_HOUR = {"x-message-ttl": 3600000}
 
 
 def connect(url=os.environ["URL"]):
@@ -24,6 +25,10 @@ def declared(queue, arguments, messages=0):
     channel.queue_declare(queue, durable=True, arguments=arguments)
     publish(channel, queue, messages)
     return channel
+
+
+def dead_lettering_to(queue):
+    return {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
 
 
 def publish(channel, key, count, exchange="", size=100):
@@ -59,8 +64,11 @@ def requeue(channel, delivery, *_):
 def sound():
     """Busy queues, a long job, messages that wait for a retry, a stream at rest, and a pool."""
     declared("history", {"x-queue-type": "stream"}, 3000)
-    retry = {"x-message-ttl": 3600000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "fast"}
-    declared("retry", CLASSIC | retry, 1500)
+    declared("retry", CLASSIC | AN_HOUR | dead_lettering_to("fast"), 1500)
+
+    backoff = declared("backoff", CLASSIC | dead_lettering_to("fast"))
+    for _ in range(1500):
+        backoff.basic_publish("", "backoff", b"x", pika.BasicProperties(expiration="3600000"))
 
     worker = declared("jobs", CLASSIC, 5)
     worker.basic_ack(worker.basic_get("jobs")[0].delivery_tag)
@@ -117,6 +125,12 @@ def shipping():
     channel = declared("orders", QUORUM | {"x-dead-letter-exchange": "amq.fanout"}, 150)
     channel.basic_consume("orders", lambda _, delivery, *__: channel.basic_reject(delivery.delivery_tag, False))
     keep_publishing(channel, "orders", 0)
+
+
+def newsletter():
+    declared("letters.dead", CLASSIC).queue_bind("letters.dead", "amq.headers")
+    channel = declared("letters", CLASSIC | AN_HOUR | {"x-dead-letter-exchange": "amq.headers"}, 1500)
+    keep_publishing(channel, "letters", 0)
 
 
 def tracker():

@@ -67,6 +67,8 @@ fn each_alone(world: &mut World) {
 
 /// The Service spreads the clients over the brokers.
 fn all_at_once(world: &mut World) {
+    // The incidents together would cause a memory alarm in a broker of the usual size.
+    world.set_field("/values/resources/limits/memory", json!("1Gi"));
     let drill = Drill::new(world, &PLUGINS);
     drill.assert_sound_load();
     for incident in WARNINGS {

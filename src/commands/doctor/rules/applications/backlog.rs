@@ -4,6 +4,7 @@ use super::{blame, consumers};
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
+use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
 use crate::system::units::{approximate, format_number, format_rate, named, whole};
 use crate::text::text;
@@ -25,7 +26,7 @@ const QUORUM_MEMORY: u64 = 32;
 /// Cause: the consumers do not run, or have not subscribed again after a reconnect.
 /// Source: RabbitMQ documentation, Consumers.
 pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
-    let messages = unconsumed(queue, MANY)?;
+    let messages = unconsumed(snapshot, queue, MANY)?;
     if !dead_letter_sources(snapshot, queue).is_empty() {
         return None;
     }
@@ -43,7 +44,7 @@ pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<F
 /// Cause: consumers reject messages, or these expire, and no one looks at them.
 /// Source: RabbitMQ documentation, Dead Letter Exchanges.
 pub(crate) fn dead_letters(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
-    let messages = unconsumed(queue, MANY_DEAD_LETTERS)?;
+    let messages = unconsumed(snapshot, queue, MANY_DEAD_LETTERS)?;
     let sources = dead_letter_sources(snapshot, queue);
     if sources.is_empty() {
         return None;
@@ -104,17 +105,39 @@ fn has_consumer(queue: &QueueTraffic) -> bool {
 }
 
 /// The messages of a queue without a consumer, if they are too many.
-fn unconsumed(queue: &QueueTraffic, many: u64) -> Option<u64> {
+fn unconsumed(snapshot: &Snapshot, queue: &QueueTraffic, many: u64) -> Option<u64> {
     let limit = if queue.growth() > 0.0 { many / 10 } else { many };
     let messages = queue.messages();
-    (messages >= limit && !has_consumer(queue) && !is_delay(queue)).then_some(messages)
+    (messages >= limit && !has_consumer(queue) && !is_delay(snapshot, queue)).then_some(messages)
 }
 
-/// The usual way to retry later: messages wait without a consumer until they expire.
-fn is_delay(queue: &QueueTraffic) -> bool {
-    queue.number("message-ttl").is_some_and(|ttl| ttl <= LONGEST_DELAY)
-        && queue.text("dead-letter-exchange").is_some()
-        && !has_consumer(queue)
+/// The usual way to retry later: messages wait without a consumer until they expire, and then go on
+/// to a queue that is in use.
+fn is_delay(snapshot: &Snapshot, queue: &QueueTraffic) -> bool {
+    if queue.text("dead-letter-exchange").is_none() || has_consumer(queue) {
+        return false;
+    }
+
+    // The sample leaves out the queues that have no messages, no consumers and no settings.
+    let mut targets = queue.dead_letter_targets.iter().flatten().filter_map(|name| {
+        let id = QueueName { name: name.clone(), ..queue.id.clone() };
+        snapshot.applications.traffic.queues.get(&id)
+    });
+    if let Some(ttl) = queue.number("message-ttl") {
+        let goes_on = queue.dead_letter_targets.is_none() || targets.any(is_in_use);
+        return ttl <= LONGEST_DELAY && goes_on;
+    }
+
+    // Each message may have its own time to live. A consumer that puts its work off shows that.
+    let publishers = queue.clients(Flow::is_publisher);
+    targets.flat_map(|target| target.clients(Flow::is_consumer)).any(|it| publishers.contains(&it))
+}
+
+/// False for a queue in which dead letters only pile up.
+fn is_in_use(queue: &QueueTraffic) -> bool {
+    has_consumer(queue)
+        || queue.flows.iter().any(Flow::is_publisher)
+        || queue.text("dead-letter-exchange").is_some()
 }
 
 /// The queues whose dead letters can reach this one.
@@ -137,7 +160,7 @@ fn dead_letter_sources<'a>(snapshot: &'a Snapshot, queue: &QueueTraffic) -> Vec<
     let others = snapshot.applications.traffic.queues.values();
     others
         .filter(|other| other.id.vhost == queue.id.vhost && other.id != queue.id)
-        .filter(|other| reaches_queue(other) && !is_delay(other))
+        .filter(|other| reaches_queue(other) && !is_delay(snapshot, other))
         .collect()
 }
 

@@ -22,7 +22,8 @@ const MANY_RETURNS: u64 = 10;
 /// Source: RabbitMQ documentation, Consumers, "Delivery Acknowledgement Timeout".
 pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
     let applications = &snapshot.applications;
-    let is_stalled = |flow: &Flow| is_stalled(flow, applications.traffic.lacks_statistics);
+    let lacks_statistics = applications.traffic.lacks_statistics;
+    let is_stalled = |flow: &Flow| is_stalled(flow, lacks_statistics);
     let stalled: Vec<&Flow> = queue.flows.iter().filter(|flow| is_stalled(flow)).collect();
     let waited = stalled.iter().map(|flow| flow.waited).max()?;
     let held: u64 = stalled.iter().map(|flow| flow.held).sum();
@@ -41,26 +42,46 @@ pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
     } else {
         "the messages are delivered again; the consumer may have processed some"
     };
-    let title =
-        format!("{}: consumers hold {} and acknowledge none", queue.id, count(held, "message"));
+    let close = Text::join(commands, "; ");
+    let (symptom, fix) = if stalled.iter().any(|flow| may_be_slow(flow, lacks_statistics)) {
+        let watch = queue.id.command("show", &snapshot.profile.name, &["--sample=60s"]);
+        ("slowly or never", with_remark(watch, text!["if none goes out: ", close]))
+    } else {
+        ("none", with_remark(close, "gives them back to the queue"))
+    };
+
+    let title = format!(
+        "{}: consumers hold {} and acknowledge {symptom}",
+        queue.id,
+        count(held, "message")
+    );
     let finding = Finding::warning(ErrorCode::Unacked, title)
         .evidence_lines(blame(snapshot, "held by", clients))
         .evidence(format!("{prefetch}; the broker has waited for {}", format_age(waited)))
         .evidence_lines((queue.growth() > 0.0).then(|| backlog::outlook(snapshot, queue)))
-        .fix(with_remark(Text::join(commands, "; "), "gives them back to the queue"))
+        .fix(fix)
         .risk(risk);
     Some(finding)
 }
 
 /// A slow consumer looks the same for a while, so the patience depends on what else is known.
 fn is_stalled(flow: &Flow, lacks_statistics: bool) -> bool {
-    let has_never_acknowledged = flow.acknowledged.total == 0 && !lacks_statistics;
-    let patience_seconds = match (flow.held >= MANY_HELD, has_never_acknowledged) {
+    let holds_many = flow.held >= MANY_HELD && !may_be_slow(flow, lacks_statistics);
+    let patience_seconds = match (holds_many, has_never_acknowledged(flow, lacks_statistics)) {
         (true, true) => 10,
         (true, false) | (false, true) => 60,
         (false, false) => 300,
     };
     flow.acknowledged.recent == 0 && flow.waited >= patience_seconds
+}
+
+/// A consumer that works through a batch leaves its oldest delivery waiting too.
+fn may_be_slow(flow: &Flow, lacks_statistics: bool) -> bool {
+    !has_never_acknowledged(flow, lacks_statistics) && !flow.has_used_up_prefetch()
+}
+
+fn has_never_acknowledged(flow: &Flow, lacks_statistics: bool) -> bool {
+    flow.acknowledged.total == 0 && !lacks_statistics
 }
 
 /// Symptom: a consumer and its broker are busy, but nothing gets done.

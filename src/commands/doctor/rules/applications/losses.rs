@@ -5,12 +5,15 @@ use super::{blame, first_few, in_window, queues};
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
-use crate::rabbitmq::traffic::{Count, Counter, Flow, QueueTraffic};
+use crate::rabbitmq::traffic::{ClientId, Count, Counter, Flow, QueueTraffic};
+use crate::rabbitmq::versions::Series;
 use crate::system::units::{count, format_number, named};
 use crate::text::{mqctl, text};
 
 /// A publisher that is still connected is reported if it has lost so many messages.
 const MANY_UNROUTABLE: u64 = 100;
+/// From this series on, direct reply-to is a type of queue.
+const ROUTES_REPLIES: Series = Series(4, 2);
 
 /// Symptom: messages are missing, or publishers get a negative confirm.
 /// Cause: the queue has reached `max-length` or `max-length-bytes`.
@@ -55,9 +58,13 @@ pub(crate) fn length_limit(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
     Some(finding)
 }
 
-/// Consumers make room all the time, so a queue counts as full a little below its limit.
+/// Consumers make room all the time, so a queue counts as full a little below its limit. The limits
+/// apply only to ready messages.
 fn reached_limit(queue: &QueueTraffic) -> Option<(&'static str, u64)> {
-    let levels = [("max-length", queue.messages()), ("max-length-bytes", queue.size.bytes)];
+    let ready = queue.counts?.ready;
+    let ready_bytes = queue.size.bytes.checked_div(queue.size.messages).unwrap_or(0) * ready;
+
+    let levels = [("max-length", ready), ("max-length-bytes", ready_bytes)];
     levels.into_iter().find_map(|(setting, level)| {
         let limit = queue.number(setting)?;
         (level >= limit - limit / 10).then_some((setting, limit))
@@ -118,16 +125,33 @@ pub(crate) fn unroutable(snapshot: &Snapshot) -> Vec<Finding> {
             let title = format!("exchange {exchange} drops messages that match no binding");
             (title, "bind a queue, or correct the routing key in the publisher")
         };
+        let doubt = (exchange.name.is_empty() && may_send_replies(snapshot, &publishers))
+            .then(|| "RabbitMQ also counts answers over direct reply-to, which arrive".to_owned());
+
         let list = mqctl!["queues", "list", snapshot.profile.name, "--all"];
         findings.push(
-            Finding::warning(ErrorCode::Unroutable, title)
+            Finding::information(ErrorCode::Unroutable, title)
+                .warning_if(doubt.is_none())
                 .subjects([&exchange.name])
                 .evidence(tally(snapshot, dropped))
+                .evidence_lines(doubt)
                 .evidence_lines(blame(snapshot, "published by", publishers))
                 .fix(text![cure, ", then look: ", list]),
         );
     }
     first_few(findings)
+}
+
+/// A server of remote procedure calls consumes requests, and answers through the default exchange.
+/// Source: rabbitmq/rabbitmq-server#6124.
+fn may_send_replies(snapshot: &Snapshot, publishers: &[&ClientId]) -> bool {
+    let versions = snapshot.running().filter_map(|it| it.probe.answer.as_ref()?.version.as_ref());
+    let counts_replies =
+        versions.filter_map(|version| Series::parse(version)).any(|it| it < ROUTES_REPLIES);
+
+    let traffic = &snapshot.applications.traffic;
+    let consumes = |id: &&ClientId| traffic.clients.get(id).is_some_and(|it| it.consumers > 0);
+    counts_replies && publishers.iter().all(consumes)
 }
 
 /// Symptom: messages are missing, and the rules above name no queue or exchange.
