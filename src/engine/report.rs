@@ -10,6 +10,7 @@ use super::Plan;
 use crate::error;
 use crate::error::exit_code::ExitCode;
 use crate::text::Text;
+use crate::ui::page::Page;
 
 #[derive(Default)]
 pub(crate) struct ExecutionReport {
@@ -33,8 +34,8 @@ pub(crate) trait Finding: Any + Send {
     /// The key and the value in the JSON report. `None` if there is nothing to report.
     fn to_json(&self) -> Option<(&'static str, Value)>;
 
-    /// A line for standard output after all steps have succeeded.
-    fn result_line(&self) -> Option<String> {
+    /// For standard output, after all steps have succeeded.
+    fn result(&self) -> Option<Page> {
         None
     }
 

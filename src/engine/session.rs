@@ -226,8 +226,8 @@ impl Context {
         if self.json() {
             output::print_json(&report.to_json(plan));
         } else if report.failed.is_none() {
-            for line in report.findings.iter().filter_map(|finding| finding.result_line()) {
-                output::print_result(line);
+            for page in report.findings.iter().filter_map(|finding| finding.result()) {
+                output::print_result(page);
             }
 
             // The next steps would suggest success although messages or queues are missing.

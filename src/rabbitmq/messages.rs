@@ -28,6 +28,7 @@ pub(crate) struct QueueFacts {
     pub(crate) max_bytes: Option<u64>,
     /// Milliseconds.
     pub(crate) message_ttl: Option<u64>,
+    pub(crate) has_dead_letter_exchange: bool,
     /// `None` if the queue does not answer.
     pub(crate) depth: Option<Depth>,
 }

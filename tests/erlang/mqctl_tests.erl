@@ -34,6 +34,18 @@ names_of_any_bytes_come_back_unchanged_test() ->
     ?assertEqual(lists:sublist(Names, 2), lists:sublist(Texts, 2)).
 
 
+a_zero_byte_reaches_no_command_line_test() ->
+    Text = call('mqctl_text:from_bytes', [<<"orders", 0>>]),
+    ?assertEqual(nomatch, binary:match(Text, <<0>>)),
+    ?assertEqual(<<"orders", 0>>, call('mqctl_text:to_bytes', [Text])).
+
+
+deep_headers_are_cut_test() ->
+    Nest = fun(_, Inner) -> [{<<"h">>, table, Inner}] end,
+    Headers = call('mqctl_message:field_to_json', [table, lists:foldl(Nest, [], lists:seq(1, 200)), 2]),
+    ?assertEqual(#{<<"h">> => #{<<"h">> => <<"...">>}}, Headers).
+
+
 json_becomes_ascii_test() ->
     Escaped = call('mqctl_text:escape_json', [<<"[\"é\",\"a😀b\"]"/utf8>>]),
     ?assertEqual(<<"[\"\\u00e9\",\"a\\ud83d\\ude00b\"]">>, iolist_to_binary(Escaped)).

@@ -198,8 +198,8 @@ impl Finding for Comparison {
         Some(("queues", json!(self.0)))
     }
 
-    fn result_line(&self) -> Option<String> {
-        (!self.0.is_empty()).then(|| self.page().to_string())
+    fn result(&self) -> Option<Page> {
+        (!self.0.is_empty()).then(|| self.page())
     }
 
     fn warnings(&self) -> Vec<String> {

@@ -24,6 +24,7 @@ use crate::system::network;
 use crate::system::units::format_duration;
 use crate::text::mqctl;
 use crate::ui::output;
+use crate::ui::page::Page;
 
 /// The time limit for the first successful connection. After a Service gets its address, the nodes
 /// still set up their network rules, and the load balancer checks the health of its targets.
@@ -176,7 +177,7 @@ impl Finding for ReachableAddress {
         Some(("exposed", json))
     }
 
-    fn result_line(&self) -> Option<String> {
-        Some(format!("external address: {}", self.address.urls(&self.username).join("   ")))
+    fn result(&self) -> Option<Page> {
+        Some(format!("external address: {}", self.address.urls(&self.username).join("   ")).into())
     }
 }

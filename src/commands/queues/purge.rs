@@ -25,6 +25,7 @@ use crate::release::permissions::IMPORT_PERMISSIONS;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::units::count;
+use crate::ui::page::Page;
 
 /// Delete all ready messages of a queue
 ///
@@ -95,7 +96,7 @@ impl Finding for PurgeResult {
         Some(("messages", json!({"purged": self.purged, "left": left})))
     }
 
-    fn result_line(&self) -> Option<String> {
+    fn result(&self) -> Option<Page> {
         let left = match self.left {
             Some(depth) if depth.unacked > 0 => {
                 format!("; {} left, and {} unacknowledged", depth.ready, depth.unacked)
@@ -103,6 +104,6 @@ impl Finding for PurgeResult {
             Some(depth) => format!("; {} left", depth.ready),
             None => String::new(),
         };
-        Some(format!("deleted {}{left}", count(self.purged, "message")))
+        Some(format!("deleted {}{left}", count(self.purged, "message")).into())
     }
 }

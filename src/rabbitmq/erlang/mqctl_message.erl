@@ -21,7 +21,7 @@ describe(Message, MaxBytes) ->
       exchange => to_json(Exchange),
       routingKey => to_json(RoutingKey),
       properties => maps:from_list([ {Name, to_json(Value)} || {Name, Value} <- Present, Name =/= headers ]),
-      headers => field_to_json(table, proplists:get_value(headers, Present, [])),
+      headers => field_to_json(table, proplists:get_value(headers, Present, []), 32),
       death => death_to_json(hd(last_deaths([Message]))),
       size => byte_size(Body),
       bodyBase64 => base64:encode(binary:part(Body, 0, min(MaxBytes, byte_size(Body))))
@@ -44,10 +44,12 @@ death_to_json(none) -> null;
 death_to_json(#{queue := Queue, reason := Reason, time := Time}) -> #{queue => to_json(Queue), reason => to_json(Reason), time => Time}.
 
 
-field_to_json(table, Fields) -> maps:from_list([ {to_json(Name), field_to_json(Type, Value)} || {Name, Type, Value} <- Fields ]);
-field_to_json(array, Elements) -> [ field_to_json(Type, Value) || {Type, Value} <- Elements ];
-field_to_json(decimal, {Scale, Digits}) -> Digits / math:pow(10, Scale);
-field_to_json(_Type, Value) -> to_json(Value).
+%% A publisher can nest headers deeper than a parser of JSON accepts.
+field_to_json(_Type, _Value, 0) -> <<"...">>;
+field_to_json(table, Fields, Depth) -> maps:from_list([ {to_json(Name), field_to_json(Type, Value, Depth - 1)} || {Name, Type, Value} <- Fields ]);
+field_to_json(array, Elements, Depth) -> [ field_to_json(Type, Value, Depth - 1) || {Type, Value} <- Elements ];
+field_to_json(decimal, {Scale, Digits}, _Depth) -> Digits / math:pow(10, Scale);
+field_to_json(_Type, Value, _Depth) -> to_json(Value).
 
 
 to_json(Bytes) when is_binary(Bytes) -> mqctl_text:from_bytes(Bytes);

@@ -32,6 +32,7 @@ describe(Queue) ->
       maxLength => setting(Queue, <<"max-length">>),
       maxBytes => setting(Queue, <<"max-length-bytes">>),
       messageTtl => setting(Queue, <<"message-ttl">>),
+      hasDeadLetterExchange => setting(Queue, <<"dead-letter-exchange">>) =/= null,
       depth => depth(Queue)
      }.
 
@@ -43,7 +44,7 @@ is_temporary(Queue) ->
 
 
 %% The lowest value among the argument and the policies.
--spec setting(queue(), binary()) -> integer() | null.
+-spec setting(queue(), binary()) -> integer() | binary() | null.
 setting(Queue, Key) ->
     maps:get(Key, mqctl_queues:settings(Queue), null).
 

@@ -5,16 +5,17 @@
 
 
 %% Returns UTF-8. In a name that is not UTF-8, each byte beyond ASCII becomes a private character from U+10FE80 on. So
-%% does each byte of a name that has such characters, so that no two names get the same text.
+%% does each byte of a name that has such characters, so that no two names get the same text. A zero byte becomes U+10FE00,
+%% because it would end the name in a printed command, which would then act on another queue.
 -spec from_bytes(binary()) -> binary().
 from_bytes(Bytes) ->
-    case unicode:characters_to_binary(Bytes) =:= Bytes andalso binary:match(Bytes, <<16#F4, 16#8F>>) =:= nomatch of
+    case unicode:characters_to_binary(Bytes) =:= Bytes andalso binary:match(Bytes, [<<0>>, <<16#F4, 16#8F>>]) =:= nomatch of
         true -> Bytes;
         false -> << <<(character_of(Byte))/utf8>> || <<Byte>> <= Bytes >>
     end.
 
 
-character_of(Byte) when Byte < 128 -> Byte;
+character_of(Byte) when Byte > 0, Byte < 128 -> Byte;
 character_of(Byte) -> 16#10FE00 + Byte.
 
 
@@ -24,7 +25,7 @@ to_bytes(Text) ->
     << <<(bytes_of(Character))/binary>> || <<Character/utf8>> <= Text >>.
 
 
-bytes_of(Character) when Character >= 16#10FE80, Character =< 16#10FEFF -> <<(Character - 16#10FE00)>>;
+bytes_of(Character) when Character >= 16#10FE00, Character =< 16#10FEFF -> <<(Character - 16#10FE00)>>;
 bytes_of(Character) -> <<Character/utf8>>.
 
 

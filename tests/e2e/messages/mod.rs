@@ -222,7 +222,7 @@ fn between_brokers(world: &mut World) {
     for hop in route.windows(2) {
         queues(world, "move", &[&hop[0], "--to", &hop[1], "-n", namespace]).expect(0);
         let page = world.mqctl(&["queues", "peek", &hop[1], "-n", namespace]).expect(0).stdout;
-        assert!(page.contains("the first 25 of 2500"), "{page}");
+        assert!(page.contains("the first 25 of 2,500"), "{page}");
     }
 
     eval(world, world.pod(0), "rabbit_alarm:set_alarm({{resource_limit, disk, node()}, []}).");

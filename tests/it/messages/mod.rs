@@ -20,7 +20,7 @@ fn depth(ready: u64) -> Value {
 fn queue(name: &str, differences: &Value) -> Value {
     let mut queue = json!({
         "vhost": "/", "name": name, "type": "quorum", "leader": "rabbit@prodmq-1",
-        "isTemporary": false, "depth": depth(3),
+        "isTemporary": false, "hasDeadLetterExchange": false, "depth": depth(3),
     });
     queue.as_object_mut().unwrap().extend(differences.as_object().unwrap().clone());
     queue
@@ -45,6 +45,7 @@ fn with_queues() -> World {
         queue("short", &json!({"maxLength": 5})),
         queue("small", &json!({"maxBytes": 500})),
         queue("retry", &json!({"messageTtl": 5000})),
+        queue("backoff", &json!({"hasDeadLetterExchange": true})),
         queue("session", &json!({"isTemporary": true})),
         queue("mails", &json!({"vhost": "shop"})),
         queue("mails", &json!({"vhost": "blog"})),
@@ -127,6 +128,7 @@ fn a_possible_loss_needs_the_name_of_the_release() {
         "purge prodmq mails --vhost shop --yes",
         "move prodmq orders --to retry --yes",
         "move prodmq orders --to session --yes",
+        "move prodmq backoff --to orders --yes",
         "move prodmq orders --to empty",
         "move prodmq empty --to retry",
         "purge prodmq empty",

@@ -104,7 +104,7 @@ fn step(profile: &str, source: &LiveQueue, target: Option<&LiveQueue>, total: u6
             effects
                 .push(format!("{to} has a length limit, which its publishers will reach sooner"));
         }
-        if let Some(risk) = risk_of_loss(target) {
+        if let Some(risk) = risk_of_loss(source, target) {
             impact = Impact::Destructive;
             effects.push(risk);
         }
@@ -123,14 +123,23 @@ fn step(profile: &str, source: &LiveQueue, target: Option<&LiveQueue>, total: u6
         .done("messages moved"))
 }
 
-fn risk_of_loss(LiveQueue { name, facts, .. }: &LiveQueue) -> Option<String> {
+fn risk_of_loss(source: &LiveQueue, target: &LiveQueue) -> Option<String> {
+    let LiveQueue { name, facts, .. } = target;
     if let Some(ttl) = facts.message_ttl {
         return Some(format!(
             "messages in {name} expire after {ttl} ms; even with a dead-letter exchange, RabbitMQ \
              then deletes those that would return to a queue that has dropped them before"
         ));
     }
-    facts.is_temporary.then(|| format!("{name} is temporary, and its messages end with it"))
+    if facts.is_temporary {
+        return Some(format!("{name} is temporary, and its messages end with it"));
+    }
+
+    (source.facts.has_dead_letter_exchange && !facts.has_dead_letter_exchange).then(|| {
+        format!(
+            "{name} has no dead-letter exchange, so it deletes a message whose `expiration` ends"
+        )
+    })
 }
 
 /// The broker repeats this check for each message, with its exact size.

@@ -16,9 +16,10 @@ use crate::kube::target::Target;
 use crate::rabbitmq::broker::Function;
 use crate::rabbitmq::messages::{Cause, MoveResult, Obstacle};
 use crate::rabbitmq::queues::QueueName;
-use crate::system::units::count;
+use crate::system::units::{count, format_number};
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
+use crate::ui::page::Page;
 
 pub(super) const MAKE_ROOM: &str = "raise the limit, or wait until consumers have made room";
 
@@ -74,7 +75,7 @@ impl MoveMessages {
     }
 
     fn share(&self, moved: u64) -> String {
-        format!("{moved} of {}", count(self.total, "message"))
+        format!("{} of {}", format_number(moved), count(self.total, "message"))
     }
 
     fn failure(&self, obstacle: &Obstacle, moved: u64) -> Failure {
@@ -127,8 +128,8 @@ impl Finding for MoveCount {
         Some(("messages", json!({"moved": self.moved, "left": self.left})))
     }
 
-    fn result_line(&self) -> Option<String> {
+    fn result(&self) -> Option<Page> {
         let left = self.left.map(|left| format!("; {left} left")).unwrap_or_default();
-        Some(format!("moved {}{left}", count(self.moved, "message")))
+        Some(format!("moved {}{left}", count(self.moved, "message")).into())
     }
 }
