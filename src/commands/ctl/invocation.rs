@@ -26,15 +26,14 @@ const READS: &str = "\
     list list_* check_* is_* await_* *status *_stats *version help --help \
     alarms authenticate_user certificates cipher_suites command_line_arguments \
     consume_event_stream directories discover_peers environment erlang_cookie_* \
-    export_definitions hash_password listeners log_location log_tail* maybe_stuck \
+    hash_password listeners log_location log_tail* maybe_stuck \
     memory_breakdown observer os_env peek ping report resolve* schema_info tls_versions";
 
 /// The commands that neither lose messages nor cut off clients. A policy can do the former, and a
-/// change of permissions or tags the latter.
+/// change of permissions, tags or alarm limits the latter.
 const HARMLESS_CHANGES: &str = "\
     add_* clear_user_limits clear_vhost_limits enable force_gc grow rebalance \
-    reclaim_quorum_memory resume_listeners revive set_cluster_name set_disk_free_limit \
-    set_log_level set_vm_memory_high_watermark start_app";
+    reclaim_quorum_memory resume_listeners revive set_cluster_name set_log_level start_app";
 
 pub(super) struct Invocation<'a> {
     pub(super) tool: &'a str,
@@ -71,7 +70,8 @@ impl<'a> Invocation<'a> {
     /// An unknown command counts as destructive, because plugins and new versions add commands.
     pub(super) fn impact(&self) -> Impact {
         match without_leading_options(&self.args) {
-            [] | [_, "--help"] => Impact::ReadOnly,
+            // An export to a path could overwrite a file of the broker.
+            [] | [_, "--help"] | ["export_definitions", "-", ..] => Impact::ReadOnly,
             // The command may be any of the words after an unknown option.
             [option, _, ..] if option.starts_with('-') => Impact::Destructive,
             [command, ..] if is_among(READS, command) => Impact::ReadOnly,
