@@ -18,6 +18,7 @@ pub(crate) mod observe;
 pub(crate) mod ownership;
 pub(crate) mod permissions;
 pub mod preview;
+pub(crate) mod quota;
 mod readable;
 pub(crate) mod render;
 pub mod state;

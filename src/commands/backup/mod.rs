@@ -58,7 +58,7 @@ pub enum BackupCommand {
 // A doc comment would replace the help of the commands that flatten these arguments.
 #[derive(Debug, Args)]
 pub struct RepositoryArgs {
-    /// Name of a profile, or of a release
+    /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
     /// Use this folder or restic repository (default: `backup.repository`)

@@ -24,7 +24,7 @@ use crate::release::credentials::{self, ResolvedCredentials, broker_check};
 use crate::release::observe::{StateQuery, fetch_all_objects, fetch_state, require_permissions};
 use crate::release::permissions::{REBUILD_NOTE_PERMISSIONS, REBUILD_PERMISSIONS};
 use crate::release::state::ClusterState;
-use crate::release::users;
+use crate::release::{quota, users};
 use crate::system::machine;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::text::Text;
@@ -145,6 +145,9 @@ fn prepare(
     };
 
     let offer = offer::before_loss(release, &state).filter(|_| !is_replaced);
+    if !is_replaced {
+        quota::require_room_to_replace(&context.tools, release, &state.claims)?;
+    }
 
     // The installation is planned for the cluster as the deletion leaves it.
     let old = (!is_replaced).then(|| state.take_release(&note, &release.profile.image.tag));

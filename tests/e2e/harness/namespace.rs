@@ -111,6 +111,16 @@ impl Namespace {
         self.kubectl(&["patch", object, "--type", "merge", "--patch", &patch.to_string()]);
     }
 
+    /// Replaces the quota of the namespace, and waits until Kubernetes has counted its use.
+    #[track_caller]
+    pub(crate) fn limit(&self, hard: &str) {
+        self.kubectl(&["delete", "resourcequota", "limit", "--ignore-not-found"]);
+        self.kubectl(&["create", "quota", "limit", "--hard", hard]);
+        self.until("the quota is counted", Duration::from_secs(120), |namespace| {
+            namespace.object("resourcequota", "limit")["status"]["used"].is_object()
+        });
+    }
+
     /// Runs a shell script in a broker's container.
     #[track_caller]
     pub(crate) fn shell(&self, pod: &str, script: &str) -> String {

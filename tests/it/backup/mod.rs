@@ -36,7 +36,7 @@ fn running(bytes: u64) -> World {
     world
 }
 
-/// A manifest with this change, and without its archives.
+/// A manifest with this change, and with empty archives.
 fn with_manifest(pointer: &str, value: Value) -> World {
     let copies = ["prodmq-0", "prodmq-1", "prodmq-2"].map(|pod| data(pod, 1 << 20));
     let mut manifest = json!({
@@ -52,6 +52,9 @@ fn with_manifest(pointer: &str, value: Value) -> World {
     let folder = format!("work/backups/rabbitmq/prodmq/{ID}");
     std::fs::create_dir_all(world.path(&folder)).unwrap();
     world.write(&format!("{folder}/manifest.json"), &manifest.to_string());
+    for ordinal in 0..3 {
+        world.write(&format!("{folder}/prodmq-{ordinal}.tar"), "");
+    }
     world
 }
 
@@ -90,7 +93,7 @@ fn stops_no_broker_without_a_usable_repository() {
 fn refuses_a_restore_that_cannot_work() {
     let full_name = "rabbit@prodmq-0.prodmq-headless.shop.svc.cluster.local";
     for (pointer, value, words) in [
-        ("/format", json!(1), "is incomplete"),
+        ("/format", json!(1), "is cut off"),
         ("/format", json!(2), "needs a newer mqctl"),
         ("/copies/0/folder", json!("/var/lib/rabbitmq/../../../etc"), "damaged"),
         ("/copies/0/node", json!(full_name), "only in namespace `shop`"),
@@ -105,6 +108,15 @@ fn refuses_a_restore_that_cannot_work() {
     assert_refused(&world, &RESTORE, "from another installation");
     world.profile("prodmq", &format!("{PROFILE}{SETTINGS}values: {{nodeNames: full}}\n"));
     assert_refused(&world, &RESTORE, "nodeNames: portable");
+}
+
+#[test]
+fn a_backup_without_an_archive_is_not_listed() {
+    let world = with_manifest("/format", json!(1));
+    world.remove(&format!("work/backups/rabbitmq/prodmq/{ID}/prodmq-1.tar"));
+
+    let run = world.run(&["backup", "list"]).assert_exit(1);
+    assert!(run.stderr.contains("`prodmq-1.tar` is missing") && !run.stdout.contains(ID), "{run}");
 }
 
 #[test]
@@ -124,16 +136,39 @@ fn a_profile_from_a_backup_reads_no_secret_unasked() {
     assert!(run.changes().is_empty() && run.stderr.contains("read the new profile"), "{run}");
 }
 
-#[test]
-fn an_old_backup_is_shown_and_warned_of() {
-    let world = crate::doctor::probed(running(0));
+fn backup_note() -> Value {
+    json!({"id": ID, "repository": "/backups", "time": "2020-01-01T02:00:00Z", "messages": 7})
+}
+
+fn annotate_secret(world: &World, key: &str, note: &Value) {
     let file = "cluster/secret.prodmq-mqctl-credentials";
     let mut secret: Value =
         serde_json::from_slice(&std::fs::read(world.path(file)).unwrap()).unwrap();
-    let note =
-        json!({"id": ID, "repository": "/backups", "time": "2020-01-01T02:00:00Z", "messages": 7});
-    secret["metadata"]["annotations"]["mqctl/last-backup"] = json!(note.to_string());
+    secret["metadata"]["annotations"][key] = json!(note.to_string());
     world.write(file, &secret.to_string());
+}
+
+#[test]
+fn abandoning_a_restore_keeps_only_volumes_on_which_a_broker_has_started() {
+    let deletes_volumes = |world: World| {
+        let note = json!({
+            "backup": backup_note(), "oldObjects": [], "isFilled": true, "startsLinks": false,
+        });
+        annotate_secret(&world, "mqctl/restore", &note);
+        let abandon = ["backup", "restore", "prodmq", "--abandon", "--dry-run"];
+        world.run(&abandon).assert_exit(0).stdout.contains("DESTROYS")
+    };
+    assert!(!deletes_volumes(World::installed()));
+
+    let waiting = World::installed();
+    waiting.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+    assert!(deletes_volumes(waiting));
+}
+
+#[test]
+fn an_old_backup_is_shown_and_warned_of() {
+    let world = crate::doctor::probed(running(0));
+    annotate_secret(&world, "mqctl/last-backup", &backup_note());
 
     let page = world.run(&["status", "prodmq"]).stdout;
     assert!(page.contains("ago (7 messages, in /backups)"), "{page}");

@@ -24,6 +24,7 @@ use crate::kube::{helper_pod, kubectl};
 use crate::profile::{Profile, Release};
 use crate::release::drift;
 use crate::release::observe::require_permissions_for;
+use crate::release::quota::{Quotas, Volume};
 use crate::release::state::{ClusterState, Existence, VolumeClaim};
 use crate::system::process::StdinPart;
 use crate::system::units::count;
@@ -65,6 +66,8 @@ pub(crate) fn plan(
         let hint = setting.comment("in the profile, until the volumes have moved");
         return Err(refusal(ErrorCode::Volumes, message).hint(hint).into());
     }
+
+    require_quota(context, release, &claims)?;
 
     let (release, state) = &create::fetch(context, release.clone())?;
     let Release { target, names, .. } = release;
@@ -162,6 +165,17 @@ fn new_plan(context: &Context, release: &Release, state: &ClusterState, steps: V
         timeout: context.timeout_or(release.profile.timeouts.boot),
         ..Plan::new("upgrade", release, state, steps)
     }
+}
+
+/// The old volumes stay, and each volume has two claims while it gets another name.
+fn require_quota(context: &Context, release: &Release, claims: &[&VolumeClaim]) -> Result<()> {
+    let quotas = Quotas::fetch(&context.tools, &release.target)?;
+    let new: Vec<Volume> = claims.iter().map(|claim| Volume::instead_of(claim, release)).collect();
+
+    for renamed in claims.iter().map(|claim| Volume::of(claim)).chain(new.clone()) {
+        quotas.require_room(&[&new[..], &[renamed]].concat(), &[])?;
+    }
+    Ok(())
 }
 
 fn require_room(release: &Release, copy: &BrokerCopy, claim: &VolumeClaim) -> Result<()> {

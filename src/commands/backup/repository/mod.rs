@@ -74,6 +74,12 @@ impl Entry {
         self.files.contains_key(MANIFEST)
     }
 
+    fn file(&self, name: &str) -> Result<&String> {
+        self.files.get(name).with_context(|| {
+            format!("backup {} is incomplete: `{}` is missing", self.id, one_line(name))
+        })
+    }
+
     pub(super) fn is_from(&self, target: &Target, state: &ClusterState) -> bool {
         self.namespace == target.namespace && self.files.contains_key(&origin_file(state))
     }
@@ -165,10 +171,15 @@ impl Repository {
         Err(failure.into())
     }
 
+    /// # Errors
+    /// The manifest is damaged, or an archive is missing.
     pub(super) fn read(&self, entry: &Entry) -> Result<Backup> {
         let manifest = self.get(entry, MANIFEST, &mut |file| {
             Manifest::parse(&std::io::read_to_string(file.take(LARGEST_MANIFEST))?)
         })?;
+        for copy in &manifest.copies {
+            entry.file(&copy.archive())?;
+        }
         Ok(Backup { repository: self.clone(), entry: entry.clone(), manifest })
     }
 
@@ -208,10 +219,7 @@ impl Repository {
         name: &str,
         read: &mut dyn FnMut(&mut dyn Read) -> Result<T>,
     ) -> Result<T> {
-        let Some(handle) = entry.files.get(name) else {
-            anyhow::bail!("backup {} is incomplete: `{}` is missing", entry.id, one_line(name));
-        };
-
+        let handle = entry.file(name)?;
         let result = match &self.location {
             Location::Folder(_) => read(&mut fs_err::File::open(handle)?),
             Location::Restic(place) => Restic(&self.tools, place).get(handle, name, read),

@@ -16,6 +16,9 @@ use crate::text::printable::one_line;
 const TAG: &str = "mqctl/";
 /// restic itself tries a server that does not answer for a quarter of an hour.
 const PATIENCE: Duration = Duration::from_secs(90);
+/// Releases may share a repository, which restic locks while it prunes. The wait is short, because
+/// a broker may be stopped meanwhile.
+const AWAIT_LOCK: &str = "--retry-lock=2m";
 /// Source: restic documentation, Scripting, "Exit codes". Before 0.17 both were 1.
 const NO_REPOSITORY: i32 = 10;
 const WRONG_PASSWORD: i32 = 12;
@@ -75,7 +78,8 @@ impl Restic<'_> {
         write: &mut dyn FnMut(&mut dyn Write) -> Result<T>,
     ) -> Result<T> {
         let tag = format!("--tag={TAG}{key}");
-        let args = ["backup", "--quiet", "--host=mqctl", &tag, "--stdin", "--stdin-filename", name];
+        let name = format!("--stdin-filename={name}");
+        let args = ["backup", "--quiet", AWAIT_LOCK, "--host=mqctl", &tag, "--stdin", &name];
         self.0.write_input(&self.command(&args), write)
     }
 
@@ -90,7 +94,8 @@ impl Restic<'_> {
     }
 
     pub(super) fn delete(&self, snapshots: &[&str]) -> Result<()> {
-        let forget = self.command(&[&["forget", "--quiet", "--prune"], snapshots].concat());
+        let forget =
+            self.command(&[&["forget", "--quiet", AWAIT_LOCK, "--prune"], snapshots].concat());
         self.require(self.run(&forget.with_timeout(MAX_TIMEOUT))?).map(drop)
     }
 

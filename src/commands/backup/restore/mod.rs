@@ -22,10 +22,10 @@ use crate::helm;
 use crate::kube::rebuild_note::RebuildNote;
 use crate::profile::{Release, edit};
 use crate::rabbitmq::inventory;
-use crate::release::credentials;
 use crate::release::render::render_chart;
 use crate::release::state::ClusterState;
 use crate::release::state::backup::RestoreNote;
+use crate::release::{credentials, quota};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::yaml;
 use crate::text::mqctl;
@@ -57,7 +57,7 @@ pub struct RestoreArgs {
     /// Let the shovels and federation links of the backup start
     #[arg(long)]
     pub start_links: bool,
-    /// Cancel an interrupted restore, and delete its half-filled volumes
+    /// Cancel an interrupted restore, and delete its unused volumes
     #[arg(long, conflicts_with_all = ["backup", "start_links"])]
     pub abandon: bool,
 }
@@ -112,6 +112,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let rendered = render_chart(&context.tools, &context.cache()?, release, &state)?;
     helm::read_template(&rendered)?;
     checks::require_fitting(release, backup, &rendered.stdout)?;
+    quota::require_room_to_replace(&context.tools, release, &state.claims)?;
     if id.is_none() {
         checks::require_own(release, &state, backup)?;
     }

@@ -250,14 +250,16 @@ impl Task for CreateHelperPods {
     }
 }
 
-/// Volumes from before the restore stay, and so do filled ones.
+/// Volumes from before the restore stay, and so do those on which a broker has started. Others are
+/// deleted even if they are filled, because any other command would start their brokers together.
 pub(super) fn abandon(release: &Release, state: &ClusterState) -> Plan {
     let Release { profile, target, names } = release;
 
     let mut steps = Vec::new();
     if let Some(note) = &state.secret_annotations.restore {
         let has_old_objects = identities(state).iter().any(|id| note.old_objects.contains(id));
-        if !note.is_filled && !has_old_objects {
+        let is_waiting = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
+        if (!note.is_filled || is_waiting) && !has_old_objects {
             steps.extend(delete_cluster(release, state));
         }
         let remove = kubectl::remove_annotation(target, &names.secret, RESTORE);

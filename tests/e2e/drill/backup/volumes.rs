@@ -21,6 +21,11 @@ pub(super) fn smaller(release: &mut Release) {
         world.set_field(field, before);
     }
 
+    // The old and the new claims would fit, but not the one that a change of name needs.
+    world.namespace.limit("persistentvolumeclaims=6");
+    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["`persistentvolumeclaims` of 7"]);
+    world.namespace.limit("persistentvolumeclaims=7");
+
     move_to(release, &json!({"size": "512Mi"}), &["copied and compared"]);
 }
 
