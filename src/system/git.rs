@@ -78,7 +78,9 @@ pub(crate) fn missing_gitignore_rule(file: &Path) -> Result<Option<String>> {
     if !text.is_empty() && !text.ends_with('\n') {
         text.push('\n');
     }
-    Ok(Some(text + RULE + "\n"))
+    Ok(Some(format!(
+        "{text}# After SOPS has encrypted such a file, use `git add --force`.\n{RULE}\n"
+    )))
 }
 
 #[cfg(test)]

@@ -144,11 +144,11 @@ impl Bindings<'_> {
             secret.require_permission(self.tools, "create")?;
             format!("+ readers of Secrets in namespace `{}` get this login", binding.namespace)
         } else if keys.is_empty() {
-            "= its content stays; mqctl keeps it up to date from now on".to_owned()
+            format!("= Secret {binding} stays; mqctl keeps it up to date from now on")
         } else {
             secret.require_permission(self.tools, "patch")?;
             let keys: Vec<&str> = keys.iter().copied().collect();
-            format!("~ {}; mqctl restarts no application", keys.join(", "))
+            format!("~ {} of Secret {binding}; mqctl restarts no application", keys.join(", "))
         };
 
         let mut step = Step::changes(format!("Secret {binding}"), &content.description)

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::release_change::ReleaseChange;
 use super::rollout;
@@ -96,7 +96,8 @@ fn compare(old: &Settings, new: &Settings) -> Vec<[Text; 2]> {
     let mut rows = Vec::new();
     for path in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
         let field = path.iter().fold(&schema, |section, key| &section["properties"][key]);
-        let default = field.get("default").map(entries).unwrap_or_default();
+        let default = field.get("default").filter(|default| **default != json!([]));
+        let default = default.map(entries).unwrap_or_default();
         let [before, after] = [old, new].map(|settings| settings.get(path).unwrap_or(&default));
         let removed: Vec<&String> = before.iter().filter(|entry| !after.contains(entry)).collect();
         let added: Vec<&String> = after.iter().filter(|entry| !before.contains(entry)).collect();

@@ -38,7 +38,7 @@ const QUESTIONS: [Question; 6] = [
     Question {
         field: InitField::Class,
         prompt: "StorageClass of the volumes",
-        help: "The kind of disk that stores the messages. It cannot be changed later.",
+        help: "The kind of disk that stores the messages. A later change copies each volume.",
     },
     Question {
         field: InitField::Size,

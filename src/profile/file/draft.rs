@@ -17,7 +17,7 @@ use crate::system::yaml;
 const CODE_WIDTH: usize = 36;
 
 /// The lines of a new profile, each with a comment. NAME stands for the name of the profile.
-const LINES: [(&str, &str); 39] = [
+const LINES: [(&str, &str); 40] = [
     ("format: 1", "version of the file format"),
     ("# release: NAME", "Helm release; StatefulSet, Services and pods are named after it"),
     ("namespace: rabbitmq", "mqctl creates it if it does not exist"),
@@ -71,6 +71,7 @@ const LINES: [(&str, &str); 39] = [
     ("# expose:", "separate Service for clients outside the cluster; default: none"),
     ("#   type: LoadBalancer", "or NodePort; more: mqctl expose --help"),
     ("#   sourceRanges: [10.0.0.0/8]", "networks that may connect"),
+    ("# users: []", "logins and Secrets for applications; see: mqctl help profile"),
     ("# definitions: definitions.json", "users, queues and policies to import"),
     ("# values: {}", "other values of the chart"),
     ("# backup: {repository: ../backups}", "a folder or a restic repository for backups"),

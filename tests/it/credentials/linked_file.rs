@@ -61,5 +61,5 @@ fn shows_and_ignores_the_file_behind_a_link() {
     world.run(&INSTALL).assert_exit(0);
     let read = |file| fs::read_to_string(world.path(file)).unwrap();
     assert!(read("work/docs/all.secrets.yaml").contains(PASSWORD));
-    assert_eq!(read("work/docs/.gitignore"), "*.secrets.yaml\n");
+    assert!(read("work/docs/.gitignore").ends_with("\n*.secrets.yaml\n"));
 }

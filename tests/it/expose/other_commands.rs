@@ -132,6 +132,7 @@ fn delete_keeps_the_service_and_purge_removes_it() {
       2  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
       3  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
 
+    stays         the namespace, the profile with its files; --everything deletes them too
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
     ");
     world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);

@@ -115,6 +115,7 @@ fn creates_a_profile_from_flags() {
     # expose:                            # separate Service for clients outside the cluster; default: none
     #   type: LoadBalancer               # or NodePort; more: mqctl expose --help
     #   sourceRanges: [10.0.0.0/8]       # networks that may connect
+    # users: []                          # logins and Secrets for applications; see: mqctl help profile
     # definitions: definitions.json      # users, queues and policies to import
     # values: {}                         # other values of the chart
     # backup: {repository: ../backups}   # a folder or a restic repository for backups
@@ -123,7 +124,7 @@ fn creates_a_profile_from_flags() {
     #   install: 10m                     # for Helm
     #   boot: 10m                        # until the started brokers form one cluster
     ");
-    assert_eq!(read(&world, "work/profiles/.gitignore"), "*.secrets.yaml\n");
+    assert!(read(&world, "work/profiles/.gitignore").ends_with("\n*.secrets.yaml\n"));
 }
 
 #[test]
@@ -348,7 +349,11 @@ fn adds_the_rule_to_an_existing_gitignore() {
     let world = world();
     world.write("work/profiles/.gitignore", "*.bak");
     world.run(&["init", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(read(&world, "work/profiles/.gitignore"), "*.bak\n*.secrets.yaml\n");
+    assert_snapshot!(read(&world, "work/profiles/.gitignore"), @"
+    *.bak
+    # After SOPS has encrypted such a file, use `git add --force`.
+    *.secrets.yaml
+    ");
 }
 
 #[test]

@@ -97,6 +97,8 @@ fn dry_run_lists_what_a_purge_deletes() {
       6  changes   helm uninstall                   deletes StatefulSet, Services, ConfigMap
       7  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
       8  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
+
+    stays         the namespace, the profile with its files; --everything deletes them too
     ");
 }
 

@@ -247,10 +247,8 @@ fn install_adds_secrets_to_gitignore() {
     std::fs::create_dir(world.path("work/.git")).unwrap();
     let run = world.run(&INSTALL).assert_exit(0);
     assert!(run.stderr.contains("added `*.secrets.yaml` to "), "{run}");
-    assert_eq!(
-        std::fs::read_to_string(world.path("work/profiles/.gitignore")).unwrap(),
-        "*.secrets.yaml\n"
-    );
+    let rules = std::fs::read_to_string(world.path("work/profiles/.gitignore")).unwrap();
+    assert!(rules.ends_with("\n*.secrets.yaml\n"), "{rules}");
     let world = World::new();
     std::fs::create_dir(world.path("work/.git")).unwrap();
     world.write("work/.gitignore", "*.secrets.yaml\n");

@@ -80,6 +80,7 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
             remains.delete(context, &mut plan)?;
             return context.run_plan(&plan, &mut SecretStore::default());
         }
+        plan.notes.explanations.push(("stays", remains.summary()));
         plan.next_steps = remains.describe();
         plan.warnings.extend(remains.warning(&state));
     }

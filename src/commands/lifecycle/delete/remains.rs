@@ -94,6 +94,14 @@ impl<'a> Remains<'a> {
         })
     }
 
+    /// For the plan, so that the user can still choose `--everything`.
+    pub(super) fn summary(&self) -> String {
+        let mut parts = vec!["the namespace".to_owned()];
+        parts.extend(self.objects.iter().map(ToString::to_string));
+        parts.push("the profile with its files".to_owned());
+        format!("{}; --everything deletes them too", parts.join(", "))
+    }
+
     /// The lines after a purge.
     pub(super) fn describe(&self) -> Vec<Text> {
         let Release { profile, target, .. } = self.release;
