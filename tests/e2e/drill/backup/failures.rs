@@ -42,14 +42,7 @@ pub(super) fn bad_input(release: &mut Release) {
     world.mqctl(&RESTORE).expect(78).assert_stderr(&["the backup is from RabbitMQ 4.3"]);
     world.set_field("/image/tag", json!(KHEPRI));
 
-    world.namespace.limit("requests.storage=2Gi");
-    world.set_field("/storage/size", json!("3Gi"));
-    for command in [&RESTORE[..], &["rebuild", NAME, "--confirm", NAME]] {
-        let refused = world.mqctl(command).expect(78).assert_stderr(&["`requests.storage` of 3"]);
-        let hint = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: "));
-        World::run(&mut shell(world, hint.expect("a hint"))).expect(0);
-    }
-    world.set_field("/storage/size", json!("1Gi"));
+    refuses_what_exceeds_a_quota(world);
 
     // The limit for the size of a file acts like a disk that fills up during the copy.
     let limited = "trap '' XFSZ; ulimit -f 100; mqctl backup create mq";
@@ -61,6 +54,22 @@ pub(super) fn bad_input(release: &mut Release) {
 
     assert_eq!(world.namespace.pods(), pods);
     assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
+}
+
+fn refuses_what_exceeds_a_quota(world: &mut World) {
+    world.namespace.limit("requests.storage=2Gi");
+    world.set_field("/storage/size", json!("3Gi"));
+    for command in [&RESTORE[..], &["rebuild", NAME, "--confirm", NAME]] {
+        world.mqctl(command).expect(78).assert_stderr(&["`requests.storage` of 3", "storage.size"]);
+    }
+
+    world.namespace.limit("persistentvolumeclaims=2");
+    world.set_field("/storage/size", json!("900Mi"));
+    let refused = world.mqctl(&["upgrade", NAME, "--yes"]).expect(78);
+    let hint = refused.stderr.lines().find_map(|line| line.strip_prefix("hint: "));
+    World::run(&mut shell(world, hint.expect("a hint"))).expect(0);
+
+    world.set_field("/storage/size", json!("1Gi"));
 }
 
 #[track_caller]
