@@ -59,8 +59,27 @@ struct Book {
     last_before_audit: u64,
     /// The messages that each queue must have.
     messages: BTreeMap<String, BTreeSet<u64>>,
+    /// For each confirmed message, the last number that was in use when its confirm came.
+    last_at_confirm: BTreeMap<u64, u64>,
     /// The exchanges that must exist.
     exchanges: BTreeSet<u64>,
+}
+
+impl Book {
+    fn confirm(&mut self, queue: &str, number: u64) {
+        self.messages.entry(queue.to_owned()).or_default().insert(number);
+        self.last_at_confirm.insert(number, self.last_number);
+    }
+
+    /// A message must come before all that were published after its confirm. Those that two
+    /// publishers have sent at the same time may come in any order.
+    fn is_in_order(&self, mut numbers: impl Iterator<Item = u64>) -> bool {
+        let mut highest = 0;
+        numbers.all(|number| {
+            highest = highest.max(number);
+            highest <= self.last_at_confirm[&number]
+        })
+    }
 }
 
 #[derive(Clone)]
@@ -205,11 +224,9 @@ impl Ledger {
         let mut book = self.book();
         let confirmed = book.messages.remove(queue).unwrap_or_default();
         let mut seen = BTreeSet::new();
-        if !consumed
-            .iter()
-            .filter(|number| confirmed.contains(number) && seen.insert(**number))
-            .is_sorted()
-        {
+        let first_copies =
+            consumed.iter().filter(|number| confirmed.contains(number) && seen.insert(**number));
+        if !book.is_in_order(first_copies.copied()) {
             return Err(format!("`{queue}` has changed the order on {pod}: {consumed:?}"));
         }
 
@@ -312,7 +329,7 @@ impl Ledger {
             if let Ok(answer) = timeout(limit, confirm).await
                 && matches!(answer?, Confirmation::Ack(None))
             {
-                self.book().messages.entry(queue.clone()).or_default().insert(number);
+                self.book().confirm(&queue, number);
                 confirmed.insert(queue, number);
             }
         }
