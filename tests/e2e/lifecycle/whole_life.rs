@@ -170,7 +170,7 @@ impl Life<'_> {
 
     fn a_resource_limit(&mut self) {
         let before = self.world.namespace.pods();
-        let planned = ["limits.memory: 1Gi -> 600Mi", "1 broker restarted", "save the definitions"];
+        let planned = ["+ values.resources.limits.memory", "600Mi", "1 restart"];
         self.upgraded("/values/resources/limits/memory", "600Mi".into(), &planned);
         for (old, new) in before.iter().zip(self.world.namespace.pods()) {
             assert!(old.0 == new.0 && old.1 != new.1, "{} was not made anew", old.0);
