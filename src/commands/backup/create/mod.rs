@@ -144,6 +144,11 @@ fn plan(
 
     let mut earlier = repository.entries(&target.release)?;
     earlier.retain(|entry| entry.is_from(target, state));
+    let keep = args.keep.or(profile.backup.keep);
+    if keep.is_some() {
+        // A damaged backup must not take the place of a sound one.
+        earlier.retain(|entry| !entry.is_complete() || repository.read(entry).is_ok());
+    }
 
     let offline = Offline { release, state, set };
     let copies = describe_brokers(context, release, state)?;
@@ -167,7 +172,6 @@ fn plan(
     let backup = Backup { repository, entry: Entry::new(target, now), manifest };
     let verify = mqctl!["backup", "verify", profile.name].args(args.place.flag());
     let next_steps = vec![text![format!("backup {} is complete.   ", backup.entry.id), verify]];
-    let keep = args.keep.or(profile.backup.keep);
 
     // A copy within the pods needs only `exec`, which has just worked.
     let needs_permissions = offline.needs_helper_pods();
