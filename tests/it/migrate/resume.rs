@@ -150,6 +150,20 @@ fn retires_the_old_cluster_when_it_is_empty() {
 }
 
 #[test]
+fn a_retirement_ends_the_scheduled_backups() {
+    let world = moved();
+    crate::discovery::change(&world, "secret.prodmq-mqctl-credentials", |secret| {
+        secret["metadata"]["annotations"]["mqctl/backup-schedule"] = "digest".into();
+    });
+
+    let run = world.run(&RETIRE).assert_exit(0);
+    assert!(
+        run.calls.iter().any(|call| call.to_string().contains("cronjob/prodmq-backup")),
+        "{run}"
+    );
+}
+
+#[test]
 fn resumes_a_killed_retirement() {
     for pattern in [
         "kubectl * annotate statefulset *",

@@ -38,8 +38,8 @@ mod remains;
 #[command(after_help = "\
 Examples:
   mqctl delete prodmq                              keep the data
-  mqctl delete prodmq --purge                      delete the data; asks for the release name
-  mqctl delete prodmq --purge --confirm prodmq     delete the data without a prompt")]
+  mqctl delete prodmq --purge                      delete the data too
+  mqctl delete prodmq --purge --confirm prodmq     the same without a prompt")]
 pub struct DeleteArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
@@ -70,7 +70,6 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
         let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
         plan.steps.splice(0..0, bindings.delete_all()?);
     }
-    plan.steps.splice(0..0, schedule::delete(&release, &state));
     let migration_step = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
     plan.steps.splice(0..0, migration_step);
 
@@ -135,5 +134,6 @@ pub(crate) fn plan(
     let timeout = context.timeout_or(profile.timeouts.boot);
     let mut plan = planner::delete(release, &state, args.purge, timeout);
     plan.steps.splice(0..0, repair_record::steps(release, &records));
+    plan.steps.splice(0..0, schedule::delete(release, &state));
     Ok((plan, state))
 }
