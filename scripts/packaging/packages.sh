@@ -94,6 +94,12 @@ describe_image() {
     }}]'
 }
 
+# conda keeps the licences of a package in its cache, and does not install them.
+with_licences() { # FOLDER PACKAGE
+  from_conda "$@"
+  cp -r "$(jq -r .extracted_package_dir "$1"/conda-meta/*.json)/info/licenses" "$1/licences"
+}
+
 # The image gets the helm and the kubectl that the tests use.
 make_image() { # PLATFORM
   local image=$STAGE/image debian restic
@@ -104,8 +110,9 @@ make_image() { # PLATFORM
   install_helm_and_kubectl "$image/tools/usr/local/bin"
   install -D -m 644 LICENSE-APACHE "$image/tools/usr/local/share/doc/helm/LICENSE"
   install -D -m 644 LICENSE-APACHE "$image/tools/usr/local/share/doc/kubectl/LICENSE"
-  restic=$(tool restic from_conda restic=0.18.1)
+  restic=$(tool restic with_licences restic=0.18.1)
   install "$restic/bin/restic" "$image/tools/usr/local/bin"
+  cp -r "$restic/licences" "$image/tools/usr/local/share/doc/restic"
   cp -r "$STAGE/$1" "$image/mqctl/usr/local"
   ln -s mqctl "$image/mqctl/usr/local/bin/kubectl-mq"
   reproducible_tar -C "$image/tools" usr >"$image/tools.tar"
