@@ -313,6 +313,9 @@ fn queue_that_failed_to_recover() {
         world.mqctl(&["definitions", "sync", NAME, "--prune", "--dry-run"]).expect(0).stdout;
     assert!(prune.contains("virtual host `shop` stays"), "{prune}");
     let rebuild = world.mqctl(&["rebuild", NAME, "--dry-run"]).expect(0).stdout;
-    assert!(rebuild.contains("unknown  shop orders") && rebuild.contains(UNEXPORTED), "{rebuild}");
+    assert!(
+        rebuild.contains("unknown  orders in shop") && rebuild.contains(UNEXPORTED),
+        "{rebuild}"
+    );
     definitions(&world, &["export", NAME], 0).assert_stderr(&[UNEXPORTED]);
 }

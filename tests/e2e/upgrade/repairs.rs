@@ -36,7 +36,7 @@ pub(super) fn tests() -> Vec<Test> {
             )
             .long(),
         Setup::builtin(Helm::Four, KHEPRI, 1)
-            .test("volumes: expand, but never shrink", growth)
+            .test("volumes: expand", growth)
             .long()
             .on_test_cluster("ipv4"),
         Test::new("adopt an existing object", || taken_over(Helm::Four)).long(),
@@ -313,7 +313,7 @@ fn fields_of_others() {
     );
     assert_eq!(world.releases(), [("failed".to_owned(), "2".to_owned())]);
     world.set_field("/values/terminationGracePeriodSeconds", json!(90));
-    let plan = world.mqctl(&["plan", NAME, "--diff"]).expect(0);
+    let plan = world.mqctl(&["plan", NAME, "-v"]).expect(0);
     for words in [
         "reset 2 fields",
         ".data.rabbitmq.conf  (changed by kubectl-patch)",

@@ -148,13 +148,13 @@ fn refusals() {
     world.set_field("/image/tag", "3.13.7-management".into());
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&["does not support downgrades"]);
     world.set_field("/image/tag", MNESIA.into());
-    world.set_field("/storage/size", "2Gi".into());
+    world.set_field("/values/storage", json!({"accessModes": ["ReadWriteMany"]}));
     world.mqctl(&UPGRADE).expect(78).assert_stderr(&[
-        "volumeClaimTemplates",
-        "1Gi to 2Gi",
+        "volumeClaimTemplates[data].spec.accessModes",
+        "the field is immutable",
         "nothing was changed",
     ]);
-    world.set_field("/storage/size", "1Gi".into());
+    world.set_field("/values/storage/accessModes", json!(["ReadWriteOnce"]));
     world.set_field("/values/resources/requests/memory", "900Mi".into());
     world
         .mqctl(&UPGRADE)
@@ -197,7 +197,7 @@ fn changed_outside(world: &mut World) {
     let patch = json!({"metadata": {"labels": {"app.kubernetes.io/version": "mine"}}, "spec": {"replicas": 1}});
     world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch.to_string()]);
     world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
-    let plan = world.mqctl(&["plan", NAME, "--diff"]).expect(0);
+    let plan = world.mqctl(&["plan", NAME, "-v"]).expect(0);
     for words in ["reset 1 field", "app.kubernetes.io/version  (changed by kubectl-patch)"] {
         assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
     }
