@@ -104,7 +104,7 @@ pub struct Globals {
     )]
     pub dry_run: bool,
 
-    /// Show all steps of a plan, and the changed fields of each object
+    /// Add the changed fields of each object to a plan
     #[arg(long, global = true, env = "MQCTL_DIFF", hide_env_values = true, value_parser = switch(), help_heading = "Output")]
     pub diff: bool,
 

@@ -31,6 +31,8 @@ pub struct Overview {
     /// For the first line.
     pub summary: String,
     pub page: Page,
+    /// The number of changed objects that only `--diff` adds to the page.
+    pub hidden_objects: usize,
 }
 
 impl PlanNotes {

@@ -70,9 +70,13 @@ impl Plan {
         for diff in self.diffs() {
             page.append(diff.clone());
         }
-        let [steps, objects] =
-            [count(self.steps.len(), "step"), count(self.changes.len(), "changed object")];
-        page.line(format!("--diff shows the {steps} and {objects}"));
+        let steps = count(self.steps.len(), "step");
+        page.line(match overview.hidden_objects {
+            0 => format!("-v shows the {steps}"),
+            hidden => {
+                format!("--diff shows the {}, -v the {steps}", count(hidden, "changed object"))
+            }
+        });
         page.append(self.notes.page());
         page.append(self.warnings_page());
         page

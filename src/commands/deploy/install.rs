@@ -23,7 +23,7 @@ use crate::commands::definitions::pending::PendingDefinitions;
 use crate::commands::expose::open_users;
 use crate::context::Context;
 use crate::context::globals::profile_as_file;
-use crate::engine::{Impact, Plan, lease};
+use crate::engine::{Impact, Overview, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::operation_record::OperationKind;
@@ -45,7 +45,6 @@ use crate::system::timestamp::Timestamp;
 use crate::system::{git, sops};
 use crate::text::mqctl;
 use crate::ui::output;
-use crate::ui::prompt::Interactivity;
 
 /// The installation of the operator or the end of an interrupted rollout, the repair of Helm's
 /// release record, the adoption of existing objects, and the move to other volumes.
@@ -208,6 +207,8 @@ pub(crate) fn prepare_for(
             return Ok(rest);
         }
 
+        let summary = format!("{}: {}", plan.command, plan.summary);
+        plan.notes.overview = rest.plan.notes.overview.map(|it| Overview { summary, ..it });
         plan.notes.explanations.extend(rest.plan.notes.summary.map(|summary| ("then", summary)));
         let moving = Some(release.clone());
         return Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, rest.found) });
@@ -303,11 +304,7 @@ pub(crate) fn plan_change(
         require_permissions_for(plan.ops(), state, target)?;
     }
 
-    let globals = &context.globals;
-    let is_shown = operation.is_none()
-        || globals.dry_run
-        || context.interactivity == Interactivity::Interactive;
-    if is_shown && !context.json() && !globals.diff && globals.verbose == 0 {
+    if overview::is_wanted(context) {
         plan.notes.overview = overview::fetch(context, &change, &plan);
     }
     Ok(PreparedPlan { plan, found: credentials, is_prerequisite: false, moving: None })

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::release_change::ReleaseChange;
-use super::rollout;
 use super::steps::distribution;
+use super::{object_changes, rollout};
 use crate::commands::backup::counts::Census;
 use crate::context::Context;
 use crate::engine::{Impact, Overview, Plan};
@@ -21,11 +21,25 @@ use crate::system::secret::in_values::masked;
 use crate::system::units::count;
 use crate::system::yaml;
 use crate::text::printable::one_line;
-use crate::text::{Style, Text};
+use crate::text::{Style, Text, text};
 use crate::ui::page::{Page, Table};
+use crate::ui::prompt::Interactivity;
 
 /// The plan does without numbers that take longer.
 const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Other commands, such as `migrate`, add steps that no change of the profile stands for. A
+/// pipeline gets a form of the plan that needs no call of a broker.
+pub(super) fn is_wanted(context: &Context) -> bool {
+    let globals = &context.globals;
+    let is_read_by_person = globals.dry_run || context.interactivity == Interactivity::Interactive;
+    let is_shown = match globals.command.as_str() {
+        "plan" => true,
+        "install" | "upgrade" | "scale" => is_read_by_person,
+        _ => false,
+    };
+    is_shown && !context.json() && globals.verbose == 0
+}
 
 /// `None` unless the profile of a running release differs from the one that mqctl has applied.
 pub(super) fn fetch(
@@ -70,16 +84,55 @@ pub(super) fn fetch(
         page.blank();
         page.table(Table::new(effects).indent(2));
     }
-    Some(Overview { summary, page })
+
+    let mut hidden_objects = plan.changes.len();
+    if let Some(preview) = change.preview().filter(|_| context.globals.diff) {
+        let conflicts = preview.foreign.iter().map(object_changes::conflict_line);
+        let lines = object_changes::notes(&preview.changes).into_iter().chain(conflicts);
+        page.blank();
+        page.lines(lines.map(|line| text!["  ", line]));
+        hidden_objects = 0;
+    }
+    Some(Overview { summary, page, hidden_objects })
 }
 
 /// The entries of each setting by its path: the elements of a list, or the lines of a text.
 type Settings = BTreeMap<Vec<String>, Vec<String>>;
 
 fn settings(profile: &str) -> Option<Settings> {
-    let fields = masked(&yaml::parse_lenient(profile).ok()?);
-    let leaves = yaml::leaves("", fields.as_object()?).into_iter();
-    Some(leaves.map(|(path, value)| (path[1..].to_vec(), entries(&value))).collect())
+    let fields = keyed_by_name(masked(&yaml::parse_lenient(profile).ok()?));
+
+    let mut settings = Settings::new();
+    for (path, value) in yaml::leaves("", fields.as_object()?) {
+        // An empty list matters only if it replaces a list of the chart.
+        if value != json!([]) || path[1] == "values" {
+            settings.insert(path[1..].to_vec(), entries(&value));
+        }
+    }
+    Some(settings)
+}
+
+/// Turns each list of named things into a map, so that a field of a user has a path of its own:
+/// `users.orders.tags`.
+fn keyed_by_name(value: Value) -> Value {
+    let fields = match value {
+        Value::Object(fields) => fields,
+        Value::Array(elements) => {
+            let named: Map<String, Value> = elements.iter().filter_map(split_name).collect();
+            if named.is_empty() || named.len() < elements.len() {
+                return Value::Array(elements);
+            }
+            named
+        }
+        scalar => return scalar,
+    };
+    fields.into_iter().map(|(key, inner)| (key, keyed_by_name(inner))).collect()
+}
+
+fn split_name(element: &Value) -> Option<(String, Value)> {
+    let mut fields = element.as_object()?.clone();
+    let name = fields.remove("name")?.as_str()?.to_owned();
+    Some((name, fields.into()))
 }
 
 fn entries(value: &Value) -> Vec<String> {

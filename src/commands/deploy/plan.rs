@@ -13,14 +13,15 @@ use crate::ui::output;
 /// Show what install or upgrade would do without changing anything
 ///
 /// Shows what has changed in the profile, the effect on clients and messages, and known risks.
-/// --diff shows each step, and each changed field of an object. The flags are those of `upgrade`.
+/// --diff adds the changed objects, and -v shows the steps. The flags are those of `upgrade`.
 ///
 /// Exit code 78 means that the change is refused, or that it needs a flag that the error names.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   mqctl plan prodmq                         show the plan
-  mqctl plan prodmq --detailed-exitcode     exit with 2 if something would change")]
+  mqctl plan prodmq --diff                  also show the changed objects
+  mqctl plan prodmq --detailed-exitcode     exit with 2 if there are changes")]
 pub struct PlanArgs {
     #[command(flatten)]
     pub upgrade: UpgradeArgs,

@@ -23,10 +23,11 @@ use crate::text::Text;
 /// and mqctl checks the cluster with a login.
 ///
 /// Before any change, mqctl asks Helm, the API server and all brokers whether the upgrade can
-/// succeed. It refuses downgrades, and changes of immutable fields without --recreate-statefulset.
-/// If RabbitMQ needs intermediate versions or feature flags, one plan contains them all. If pods
-/// must restart, all brokers have to run. An alarm prevents only a change of the minor version.
-/// Exit code 78 means that the upgrade was refused.
+/// succeed. It refuses downgrades. Volumes can grow, shrink or move to another StorageClass; some
+/// other fields of the StatefulSet need --recreate-statefulset. If RabbitMQ needs intermediate
+/// versions or feature flags, one plan contains them all. If pods must restart, all brokers have to
+/// run. An alarm prevents only a change of the minor version. Exit code 78 means that the upgrade
+/// was refused.
 ///
 /// The same command resumes an interrupted upgrade. Unlike `mqctl install`, it never creates a
 /// release. `mqctl install` also applies changes, but saves no definitions and cannot change the

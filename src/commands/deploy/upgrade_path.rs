@@ -267,18 +267,13 @@ pub(super) fn later_steps(change: &ReleaseChange<'_>) -> Vec<Step> {
 }
 
 fn enable_flags(change: &ReleaseChange<'_>, series: Series) -> Step {
-    let (flags, detail): (&[&str], _) = if series == LAST_WITH_MNESIA {
-        (
-            &["all", "khepri_db"],
-            "all stable feature flags; moves the metadata to Khepri; cannot be undone",
-        )
-    } else {
-        (&["all"], "all stable feature flags; cannot be undone")
-    };
+    let enable = |flag| kubectl::enable_feature_flag(&change.release.target, flag, change.timeout);
 
-    let mut step = Step::changes(format!("enable flags of {series}"), detail);
-    for flag in flags {
-        step = step.run(kubectl::enable_feature_flag(&change.release.target, flag, change.timeout));
+    let detail = "all stable feature flags; cannot be undone";
+    let mut step = Step::changes(format!("enable flags of {series}"), detail).run(enable("all"));
+    if series == LAST_WITH_MNESIA {
+        let effect = "the metadata moves from Mnesia to Khepri, and cannot move back".to_owned();
+        step = step.effects(vec![effect]).run(enable("khepri_db"));
     }
     step.done(format!("feature flags of {series} enabled"))
 }

@@ -41,6 +41,8 @@ fn plan_in_words_of_the_profile(world: &World) {
     for words in ["+ plugins", "opens 1883", "must reconnect"] {
         assert!(plan.contains(words), "{plan}");
     }
+    let plan = world.mqctl(&["plan", NAME, "--diff"]).expect(0).stdout;
+    assert!(plan.contains("+ plugins") && plan.contains("~ Service/mq"), "{plan}");
     run(world, "sed -i /plugins/d profiles/mq.yaml");
 }
 

@@ -3,7 +3,9 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
+use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
+use crate::plan::overview;
 
 const SETTINGS: &str = "backup: {repository: ../backups}\n";
 const ID: &str = "2026-01-01T02-00-00Z";
@@ -125,6 +127,41 @@ fn keeps_the_backups_of_another_installation() {
     let plan = world.run(&[&CREATE[..], &["--keep=1", "--dry-run"]].concat()).assert_exit(0).stdout;
     assert!(!plan.contains(ID), "{plan}");
     assert_eq!(world.run(&["backup", "list", "-o", "json"]).json()["backups"][0]["id"], ID);
+}
+
+#[test]
+fn a_damaged_backup_does_not_count_as_kept() {
+    const NEWER: &str = "2026-01-02T02-00-00Z";
+    let world = with_manifest("/format", json!(1));
+    let folder = "work/backups/rabbitmq/prodmq";
+    world.write(&format!("{folder}/{ID}/origin-"), "");
+    std::fs::create_dir(world.path(&format!("{folder}/{NEWER}"))).unwrap();
+    for name in ["manifest.json", "origin-"] {
+        let [from, to] = [ID, NEWER].map(|id| world.path(&format!("{folder}/{id}/{name}")));
+        std::fs::copy(from, to).unwrap();
+    }
+
+    let plan = |keep| world.run(&[&CREATE[..], &[keep, "--dry-run"]].concat()).assert_exit(0);
+    assert!(plan("--keep=1").stdout.contains(ID));
+    assert!(!plan("--keep=2").stdout.contains(ID));
+}
+
+#[test]
+fn a_move_of_volumes_shows_the_change_of_the_profile() {
+    let world = overview::applied("");
+    answer_with_data(&world, 1 << 20);
+    world.object("storageclass.fast", &objects::named("StorageClass", "fast"));
+    world.profile("prodmq", &format!("{PROFILE}storage: {{class: fast}}\n"));
+
+    assert_snapshot!(world.run(&["plan", "prodmq"]).assert_exit(0).stdout, @"
+    test / rabbitmq / prodmq     upgrade: move 3 volumes to 8Gi of fast; a second plan then updates the release
+
+      + storage.class   fast
+
+    -v shows the 11 steps
+    warning: for each broker, its classic queues are away for about 1m 0s; transient messages are lost
+    warning: the old volumes stay until you delete them: kubectl --context test --namespace rabbitmq delete pvc --selector=mqctl/old-volume-of=prodmq
+    ");
 }
 
 #[test]

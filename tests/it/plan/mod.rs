@@ -5,6 +5,7 @@ mod drift_brokers;
 mod inspect;
 pub mod lint;
 mod lint_secrets;
+pub mod overview;
 mod properties;
 mod rollout;
 

@@ -76,7 +76,8 @@ fn shows_all_steps_from_3_10_as_one_plan() {
      13  changes   enable flags of 3.13             all stable feature flags; cannot be undone
      14  changes   helm upgrade                     image 4.2.5-management; restarts 3 brokers
      15  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
-     16  changes   enable flags of 4.2              all stable feature flags; moves the metadata to Khepri; cannot be undone
+     16  changes   enable flags of 4.2              all stable feature flags; cannot be undone
+                   the metadata moves from Mnesia to Khepri, and cannot move back
      17  changes   helm upgrade                     image 4.3.6-management; restarts 3 brokers
      18  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
      19  reads     compare with profile             version, settings, plugins, volume size and address

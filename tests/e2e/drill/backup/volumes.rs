@@ -44,6 +44,8 @@ fn move_to(release: &mut Release, storage: &Value, kills: &[&str]) {
     let broken = release.under_traffic(&Loss::default(), |Release { world, .. }| {
         let before = world.namespace.object("pvc", &world.claim(0));
         world.set_field("/storage", storage.clone());
+        let plan = world.mqctl(&["plan", NAME]).expect(0).stdout;
+        assert!(plan.contains("~ storage.size"), "{plan}");
         for step in kills {
             kill_after(world, &UPGRADE, step);
             world.mqctl(&["unlock", NAME, "--yes"]).expect(78);
