@@ -24,13 +24,13 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// Print a completion script for a shell
 ///
 /// Save the script where the shell looks for completions. It completes commands, flags, profiles,
-/// releases, contexts and brokers. For zsh, the directory must be in $fpath.
+/// releases, contexts, namespaces and brokers. For zsh, the directory must be in $fpath.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl completions bash > ~/.local/share/bash-completion/completions/mqctl     for bash
-  mqctl completions zsh > ~/.zfunc/_mqctl                                       for zsh
-  mqctl completions fish > ~/.config/fish/completions/mqctl.fish                for fish")]
+  mqctl completions bash > ~/.local/share/bash-completion/completions/mqctl
+  mqctl completions zsh > ~/.zfunc/_mqctl
+  mqctl completions fish > ~/.config/fish/completions/mqctl.fish")]
 pub struct CompletionsArgs {
     /// Shell that runs the script
     #[arg(value_name = "SHELL")]
@@ -56,7 +56,10 @@ pub(super) fn answer_the_shell() {
 fn with_candidates(command: Command) -> Command {
     let add = |argument: Arg| {
         let source: Source = match (argument.get_id().as_str(), argument.get_long()) {
+            ("name", None) if needs_profile(&argument) => profiles,
             ("name", None) => profiles_and_releases,
+            ("topic", None) => topics,
+            (_, Some("namespace")) => namespaces,
             (_, Some("context")) => {
                 |context, _, offer| context.contexts().into_iter().for_each(offer)
             }
@@ -68,16 +71,38 @@ fn with_candidates(command: Command) -> Command {
     command.mut_args(add).mut_subcommands(with_candidates)
 }
 
+/// The help of NAME says so, and the candidates must agree with it.
+fn needs_profile(name: &Arg) -> bool {
+    name.get_help().is_some_and(|help| help.to_string().contains("reads profiles/NAME.yaml"))
+}
+
 /// Gets the NAME that was typed, and offers each candidate as soon as it is known.
 type Source = fn(&Context, Option<&str>, &dyn Fn(String));
 
-fn profiles_and_releases(context: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
+fn profiles(context: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
     for entry in profile::list(&context.search_path()) {
         offer(entry.name);
     }
+}
+
+fn profiles_and_releases(context: &Context, name: Option<&str>, offer: &dyn Fn(String)) {
+    profiles(context, name, offer);
     for workload in discovery::list(context).into_iter().flat_map(|workloads| workloads.all) {
         offer(workload.release);
     }
+}
+
+/// Only those that have RabbitMQ.
+fn namespaces(context: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
+    for workload in discovery::list_in(context, None).into_iter().flat_map(|found| found.all) {
+        offer(workload.namespace);
+    }
+}
+
+fn topics(_: &Context, _: Option<&str>, offer: &dyn Fn(String)) {
+    let program = app::parser();
+    let commands = program.get_subcommands().map(Command::get_name);
+    commands.chain(app::help::TOPICS).map(str::to_owned).for_each(offer);
 }
 
 fn brokers(context: &Context, name: Option<&str>, offer: &dyn Fn(String)) {

@@ -11,6 +11,9 @@ use crate::text::{command_name, mqctl};
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
+/// `run` has a page for each.
+pub(super) const TOPICS: [&str; 3] = ["flags", "exit-codes", "profile"];
+
 /// Show the help for a command or a topic
 ///
 /// The topics are `flags` (the flags of all commands), `exit-codes` and `profile` (where to set
@@ -22,7 +25,7 @@ Examples:
   mqctl help credentials show     describe a command")]
 pub struct HelpArgs {
     /// Command or topic (default: list all commands)
-    #[arg(value_name = "TOPIC")]
+    #[arg(id = "topic", value_name = "TOPIC")]
     pub words: Vec<String>,
 }
 
@@ -101,10 +104,9 @@ pub(super) fn command() -> Command {
 fn overview() -> String {
     let mut commands = String::new();
     for (group, rows) in OVERVIEW {
-        for (position, (names, summary)) in rows.iter().enumerate() {
+        for (position, (name, summary)) in rows.iter().enumerate() {
             let group = if position == 0 { group } else { "" };
-            commands.push_str(format!("{group:<8}{names:<14} {summary}").trim_end());
-            commands.push('\n');
+            commands.push_str(&format!("{group:<8}{name:<13} {summary}\n"));
         }
     }
 

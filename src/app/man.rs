@@ -20,7 +20,7 @@ use crate::ui::output;
 #[command(after_help = "\
 Examples:
   mqctl man | man -l -                  read the manual page
-  mqctl man ~/.local/share/man/man1     install all pages, then: man mqctl-install")]
+  mqctl man ~/.local/share/man/man1     install a page for each command")]
 pub struct ManArgs {
     /// Directory for all pages, created if missing (default: print one page)
     #[arg(value_name = "DIR")]

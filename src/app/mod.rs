@@ -57,7 +57,7 @@ mod parse;
 Examples:
   mqctl init prodmq        create a profile
   mqctl plan prodmq        show what an installation would do
-  mqctl install prodmq     install the release, or resume an interrupted installation
+  mqctl install prodmq     install the release, or resume an installation
   mqctl status prodmq      show whether the release is healthy
   mqctl explain            list the error codes")]
 pub struct Cli {
@@ -184,7 +184,7 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
     })
 }
 
-/// The commands as `mqctl --help` lists them: each group has rows of names and a summary.
+/// The commands as `mqctl --help` lists them: in groups, each with its summary.
 const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
     (
         "Start",
@@ -198,12 +198,15 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
     (
         "Change",
         &[
-            ("plan, upgrade", "Preview, then apply a changed profile or a new version"),
+            ("plan", "Show what a changed profile would do"),
+            ("upgrade", "Apply a changed profile, or move to a new version"),
             ("credentials", "Show or change the password and the Erlang cookie"),
             ("definitions", "Export, import or sync users, queues and policies"),
             ("expose", "Create a Service for clients outside Kubernetes"),
-            ("stop, start", "Stop all brokers, and start them again"),
-            ("restart, scale", "Restart one broker at a time, or change their number"),
+            ("scale", "Change the number of brokers"),
+            ("restart", "Restart one broker at a time"),
+            ("stop", "Stop all brokers in a safe order"),
+            ("start", "Start the stopped brokers again"),
             ("delete", "Uninstall the cluster and keep its data"),
         ],
     ),
@@ -211,7 +214,8 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         "Look",
         &[
             ("list", "List all RabbitMQ releases"),
-            ("status, logs", "Show the state or the logs of all brokers"),
+            ("status", "Show whether the brokers serve clients"),
+            ("logs", "Show the logs of all brokers"),
             ("queues", "List queues, and show, move or delete their messages"),
             ("clients", "List the connected applications, or disconnect one"),
         ],
@@ -239,7 +243,8 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
             ("migrate", "Move definitions and messages to a new release"),
             ("ctl", "Run rabbitmqctl or another tool in a broker"),
             ("completions", "Print a completion script for a shell"),
-            ("man, help", "Print the manual, or the help for a command"),
+            ("man", "Print or install the manual pages"),
+            ("help", "Show the help for a command or a topic"),
             ("version", "Show the versions of mqctl, helm and kubectl"),
         ],
     ),
@@ -276,7 +281,7 @@ mod tests {
     #[test]
     fn each_command_is_in_the_overview_once() {
         let rows = OVERVIEW.iter().flat_map(|(_, rows)| *rows);
-        let mut listed: Vec<&str> = rows.flat_map(|(names, _)| names.split(", ")).collect();
+        let mut listed: Vec<&str> = rows.map(|(name, _)| *name).collect();
         listed.sort_unstable();
 
         let parser = parser();

@@ -39,9 +39,9 @@ mod verify;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl backup create prodmq --repository backups      copy one broker at a time
-  mqctl backup verify prodmq --repository backups      boot the copy, and count its messages
-  mqctl backup restore prodmq --repository backups     bring the newest backup back")]
+  mqctl backup create prodmq --repository backups      copy each broker
+  mqctl backup verify prodmq --repository backups      boot and check the copy
+  mqctl backup restore prodmq --repository backups     restore the newest copy")]
 pub struct BackupArgs {
     #[command(subcommand)]
     pub command: BackupCommand,

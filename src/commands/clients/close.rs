@@ -37,8 +37,8 @@ const MOST_LINES: usize = 10;
 #[command(group = ArgGroup::new("clients").required(true).multiple(true))]
 #[command(after_help = "\
 Examples:
-  mqctl clients close prodmq --pod shop/mailer-7d9f-x2k      free the messages that it holds
-  mqctl clients close prodmq --user report                   disconnect one user")]
+  mqctl clients close prodmq --pod shop/mailer-0     free its messages
+  mqctl clients close prodmq --user report           disconnect one user")]
 pub struct CloseArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]

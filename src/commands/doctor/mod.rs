@@ -57,12 +57,12 @@ const PAUSE: Duration = Duration::from_secs(5);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl doctor prodmq                                     diagnose once
-  mqctl doctor -A                                         diagnose all releases
-  mqctl doctor prodmq --wait --timeout 5m                 repeat until the release is healthy
-  mqctl doctor prodmq --only COOKIE --only SPLIT          check two codes only
-  mqctl doctor prodmq --fail-on warning                   fail on warnings too
-  mqctl doctor prodmq -o json | jq '.findings[].code'     print the codes only")]
+  mqctl doctor prodmq                         diagnose once
+  mqctl doctor -A                             diagnose all releases
+  mqctl doctor prodmq --wait --timeout 5m     repeat until it is healthy
+  mqctl doctor prodmq --only COOKIE           check one code only
+  mqctl doctor prodmq --fail-on warning       fail on warnings too
+  mqctl doctor -o json | jq .findings         print the findings as JSON")]
 pub struct DoctorArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]

@@ -75,6 +75,11 @@ const SYNONYMS: &[Synonyms] = &[
         effect: "starts a local shell with AMQP_URL",
     },
     Synonyms {
+        words: "bench benchmark perftest throughput",
+        command: "connect NAME -- COMMAND",
+        effect: "runs a load test; see docs/throughput.md",
+    },
+    Synonyms {
         words: "password secret secrets login",
         command: "credentials show NAME --reveal",
         effect: "prints the password",

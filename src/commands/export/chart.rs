@@ -36,7 +36,7 @@ Example:
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
-  mqctl chart export charts/rabbitmq     then inspect it: helm lint charts/rabbitmq")]
+  mqctl chart export charts/rabbitmq     write the chart into this folder")]
 pub struct ExportArgs {
     /// Directory for the chart; must be new or empty
     #[arg(value_name = "DIR")]

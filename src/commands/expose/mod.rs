@@ -38,11 +38,10 @@ pub mod planner;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl expose prodmq --source-range 192.168.0.0/16                allow one network only
-  mqctl expose prodmq --type NodePort --port amqp,management       use ports of the nodes
-  mqctl expose prodmq --ip 192.168.1.39                            request a fixed address
-  mqctl expose prodmq --annotation metallb.io/address-pool=lan     configure the load balancer
-  mqctl expose prodmq --remove                                     delete the Service")]
+  mqctl expose prodmq --source-range 10.0.0.0/8       allow one network only
+  mqctl expose prodmq --type NodePort --port amqp     use a port of the nodes
+  mqctl expose prodmq --ip 192.168.1.39               request a fixed address
+  mqctl expose prodmq --remove                        delete the Service")]
 pub struct ExposeArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]

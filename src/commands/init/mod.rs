@@ -53,10 +53,10 @@ pub mod take_over;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl init prodmq                                                     ask for the settings
-  mqctl init prodmq --dry-run                                           show the plan only
-  mqctl init prodmq --namespace shop --size 20Gi --yes                  do not ask
-  mqctl init prodmq --from-release rabbit --chart ./charts/rabbitmq     import a release")]
+  mqctl init prodmq                               ask for the settings
+  mqctl init prodmq --dry-run                     show the plan only
+  mqctl init prodmq -n shop --size 20Gi --yes     do not ask
+  mqctl init prodmq --from-release rabbit         take over a Helm release")]
 pub struct InitArgs {
     /// Profile name (writes profiles/NAME.yaml)
     #[arg(value_name = "NAME")]

@@ -38,7 +38,7 @@ pub mod lines;
 #[command(after_help = "\
 Examples:
   mqctl logs prodmq --since 10m               show the last ten minutes
-  mqctl logs prodmq --follow --tail 20        show 20 lines per pod, then new ones
+  mqctl logs prodmq --follow --tail 20        show 20 lines each, then new ones
   mqctl logs prodmq --broker 0 --previous     show why a container restarted
   mqctl logs prodmq --level error -o json     print errors as JSON")]
 pub struct LogsArgs {

@@ -14,7 +14,8 @@ use crate::ui::page::{Page, Table};
 ///
 /// mqctl searches the nearest directory `profiles`, here or in a parent, then `$MQCTL_PROFILES`,
 /// then mqctl/profiles in your configuration directory. If two profiles have the same name, mqctl
-/// uses the first one.
+/// uses the first one. A file whose name begins with `_`, such as a base for `extends`, is no
+/// profile.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

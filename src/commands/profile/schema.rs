@@ -15,7 +15,7 @@ use crate::ui::output;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:
-  mqctl profile schema > profiles/mqctl.schema.json     save it beside the profiles")]
+  mqctl profile schema > profiles/mqctl.schema.json     save it for the editor")]
 pub struct SchemaArgs {}
 
 pub(crate) fn run() -> ExitCode {

@@ -46,9 +46,9 @@ mod source;
 /// with the same backup.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl rebuild prodmq --dry-run              show the plan and the messages that would be lost
-  mqctl rebuild prodmq                        show the plan and ask for the release name
-  mqctl rebuild prodmq --file backup.json     import this backup")]
+  mqctl rebuild prodmq --dry-run              show the plan and the loss
+  mqctl rebuild prodmq                        ask for the release name
+  mqctl rebuild prodmq --file backup.json     import these definitions")]
 pub struct RebuildArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]

@@ -37,10 +37,10 @@ const RESTART_SECONDS: u32 = 90;
 /// or with --yes or --confirm, it plans that strategy instead.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl force-boot prodmq --dry-run                              show the plan only
-  mqctl force-boot prodmq --broker prodmq-2                      ask for the release name
-  mqctl force-boot prodmq --broker prodmq-2 --confirm prodmq     for scripts
-  mqctl force-boot prodmq --broker prodmq-2 --method file        restart the container")]
+  mqctl force-boot prodmq --dry-run                       show the plan only
+  mqctl force-boot prodmq --broker 2                      ask for the name
+  mqctl force-boot prodmq --broker 2 --confirm prodmq     for scripts
+  mqctl force-boot prodmq --broker 2 --method file        restart the container")]
 pub struct ForceBootArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]

@@ -66,11 +66,11 @@ mod volume_reader;
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "flags of the command line")]
 #[command(after_help = "Examples:
-  mqctl recover prodmq                                           show the strategies and ask
-  mqctl recover prodmq --strategy auto --yes                     recover without a prompt
-  mqctl recover prodmq --strategy auto --dry-run -v              print the plan with its commands
-  mqctl recover prodmq --strategy replace --broker 2             give up the data of prodmq-2
-  mqctl recover prodmq --evidence-only -o json | jq .verdict     print the verdict only")]
+  mqctl recover prodmq                                   ask for the strategy
+  mqctl recover prodmq --strategy auto --yes             do not ask
+  mqctl recover prodmq --strategy auto --dry-run         show the plan only
+  mqctl recover prodmq --strategy replace --broker 2     give up prodmq-2's data
+  mqctl recover prodmq --evidence-only                   show the evidence only")]
 pub struct RecoverArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]

@@ -69,7 +69,8 @@ pub(crate) fn list(context: &Context) -> Result<Workloads> {
     list_in(context, context.globals.namespace.as_deref())
 }
 
-fn list_in(context: &Context, namespace: Option<&str>) -> Result<Workloads> {
+/// Without a namespace, it lists all that the user may read.
+pub(crate) fn list_in(context: &Context, namespace: Option<&str>) -> Result<Workloads> {
     context.require_kubectl()?;
     context.set_target_flags(None);
     let target = context.target(&draft::default_profile()?)?;

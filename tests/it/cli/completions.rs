@@ -8,7 +8,7 @@ use insta::assert_snapshot;
 
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
-use crate::program;
+use crate::{discovery, program};
 
 #[test]
 fn prints_a_script_for_each_shell() {
@@ -22,11 +22,15 @@ fn prints_a_script_for_each_shell() {
     assert!(run.stderr.contains("[possible values: bash, elvish, fish, powershell, zsh]"), "{run}");
 }
 
-/// Returns the completions of bash for the word at this position.
 fn offered(words: &str, last: usize) -> String {
     let world = World::installed();
     world.write("home/kubeconfig", "current-context: test\ncontexts: [{name: test}]\n");
     world.profile("staging", PROFILE);
+    offered_in(&world, words, last)
+}
+
+/// Returns the completions of bash for the word at this position.
+fn offered_in(world: &World, words: &str, last: usize) -> String {
     symlink(program::mqctl(), world.path("bin/mqctl")).unwrap();
     world.write("work/mqctl.bash", &world.run(&["completions", "bash"]).assert_exit(0).stdout);
     let ask = format!(
@@ -46,8 +50,16 @@ fn bash_completes_commands_flags_and_values() {
     assert_eq!(offered("mqctl status --output js", 3), "json");
     assert_eq!(offered("mqctl queues list s", 3), "staging");
     assert_eq!(offered("mqctl status --context t", 3), "test");
+    assert_eq!(offered("mqctl help ex", 2), "exit-codes explain export expose");
     assert_eq!(offered("mqctl logs prodmq --broker p", 4), "prodmq-0 prodmq-1 prodmq-2");
     assert_eq!(offered("mqctl explain CRED", 2), "CRED-MISMATCH CRED-UNKNOWN CRED-PVC");
+}
+
+#[test]
+fn offers_a_release_without_a_profile_only_where_it_works() {
+    assert_eq!(offered_in(&discovery::running(), "mqctl status p", 2), "prodmq");
+    assert_eq!(offered_in(&discovery::running(), "mqctl upgrade p", 2), "");
+    assert_eq!(offered_in(&discovery::running(), "mqctl status -n r", 3), "rabbitmq");
 }
 
 #[test]
@@ -119,8 +131,8 @@ fn plugin_is_called_kubectl_mq() {
               mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
     Global flags: -n, --context, -o, --dry-run, --yes; all: kubectl mq help flags
       kubectl mq delete prodmq                              keep the data
-      kubectl mq delete prodmq --purge                      delete the data; asks for the release name
-      kubectl mq delete prodmq --purge --confirm prodmq     delete the data without a prompt
+      kubectl mq delete prodmq --purge                      delete the data too
+      kubectl mq delete prodmq --purge --confirm prodmq     the same without a prompt
     ");
     let wrong = plugin(&["install", "a", "b"]).assert_exit(64);
     assert!(wrong.stderr.contains("hint: kubectl mq help install"), "{wrong}");

@@ -55,6 +55,7 @@ fn each_page_has_a_working_example() {
             examples.into_iter().map(str::trim).filter(|line| !line.is_empty()).collect();
         assert!(!examples.is_empty(), "no example on the page of {path:?}");
         for example in examples {
+            assert!(example.len() + "  ".len() <= 80, "a small terminal would break: {example}");
             // A column of words stands beside some commands.
             let command = ["     ", " | ", " > "]
                 .iter()

@@ -45,9 +45,9 @@ mod planner;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  mqctl backup restore prodmq                          restore the newest backup
-  mqctl backup restore prodmq 2026-12-26T02-00-00Z     restore this one
-  mqctl backup restore prodmq -n rehearsal             restore into another namespace")]
+  mqctl backup restore prodmq                          the newest backup
+  mqctl backup restore prodmq 2026-12-26T02-00-00Z     this backup
+  mqctl backup restore prodmq -n rehearsal             into another namespace")]
 pub struct RestoreArgs {
     #[command(flatten)]
     pub place: RepositoryArgs,

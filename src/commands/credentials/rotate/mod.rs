@@ -44,7 +44,7 @@ mod with_probe_login;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   mqctl credentials rotate prodmq              change the password
-  mqctl credentials rotate prodmq --cookie     change the Erlang cookie, with a full shutdown")]
+  mqctl credentials rotate prodmq --cookie     change the Erlang cookie")]
 pub struct RotateArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]

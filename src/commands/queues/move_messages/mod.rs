@@ -29,8 +29,8 @@ mod task;
 #[command(group = ArgGroup::new("destination").required(true))]
 #[command(mut_args = require_name)]
 #[command(after_help = "Examples:
-  mqctl queues move prodmq orders.dead --to-origin               send dead letters back
-  mqctl queues move prodmq orders.dead --to orders --limit 1     move the first message")]
+  mqctl queues move prodmq orders.dead --to-origin     send dead letters back
+  mqctl queues move prodmq a --to b --limit 1          move the first message")]
 pub struct MoveArgs {
     #[command(flatten)]
     pub queue: QueueArgs,

@@ -31,8 +31,8 @@ const ALL_BODIES: u64 = 4 << 20;
 /// asks at a terminal. With --dry-run, it reads no message of a classic queue.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  mqctl queues peek prodmq orders.dead                      list the first messages
-  mqctl queues peek prodmq orders.dead --limit 1 --full     show all of the first one")]
+  mqctl queues peek prodmq orders                      list the first messages
+  mqctl queues peek prodmq orders --limit 1 --full     show one in full")]
 pub struct PeekArgs {
     #[command(flatten)]
     pub queue: QueueArgs,
