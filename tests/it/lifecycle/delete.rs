@@ -4,7 +4,7 @@ use insta::assert_snapshot;
 
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
-use crate::harness::world::{SECRETS_FILE, World};
+use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 
 #[test]
 fn stops_brokers_in_order_and_keeps_the_data() {
@@ -49,6 +49,28 @@ fn stops_brokers_in_order_and_keeps_the_data() {
         assert!(left.contains_key(&format!("cluster/{kept}")), "{kept} is gone");
     }
     assert!(world.path(SECRETS_FILE).is_file());
+}
+
+#[test]
+fn everything_spares_the_files_that_another_release_may_need() {
+    let world = World::installed();
+    let plan = |flags: &[&str]| {
+        let delete = ["delete", "--purge", "--everything", "--dry-run"];
+        world.run(&[&delete, flags].concat()).assert_exit(0).stdout
+    };
+    assert!(plan(&["prodmq"]).contains("- profiles/prodmq.yaml"));
+
+    world.write("work/other", "");
+    assert!(!plan(&["prodmq", "--kubeconfig", "other"]).contains("- profiles/"));
+
+    world.write("work/prodmq.yaml", PROFILE);
+    world.write("work/staging.yaml", "extends: prodmq.yaml\n");
+    assert!(plan(&["--profile", "prodmq.yaml"]).contains("another one extends it"));
+
+    let warning = "the release is not in this cluster";
+    assert!(!plan(&["prodmq"]).contains(warning));
+    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
+    assert!(plan(&["prodmq"]).contains(warning));
 }
 
 #[test]

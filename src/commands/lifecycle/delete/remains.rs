@@ -9,6 +9,7 @@ use crate::chart::ResourceNames;
 use crate::commands::backup::move_volumes;
 use crate::commands::definitions::backup_folder::BackupFolder;
 use crate::context::Context;
+use crate::context::globals::Globals;
 use crate::engine::execution::Execution;
 use crate::engine::{LocalChange, Plan, Step, Task};
 use crate::kube::kubectl;
@@ -131,24 +132,31 @@ impl<'a> Remains<'a> {
 
     pub(super) fn delete(mut self, context: &Context, plan: &mut Plan) -> Result<()> {
         let Release { profile, target, .. } = self.release;
+        let is_release_gone = !plan.changes();
 
-        for object in &self.objects {
-            let delete = kubectl::delete(target, std::slice::from_ref(object));
-            plan.steps.push(
-                Step::destroys(object.to_string(), "")
-                    .run(delete)
-                    .done(format!("{object} deleted")),
-            );
+        if !self.objects.is_empty() {
+            let objects = count(self.objects.len(), "object");
+            let step = Step::destroys(&objects, "that a purge keeps")
+                .effects(self.objects.iter().map(|object| format!("- {object}")).collect())
+                .run(kubectl::delete(target, &self.objects));
+            plan.steps.push(step.done(format!("{objects} deleted")));
         }
 
-        // With --namespace, the files belong to another release. That one needs its credentials.
-        let is_own = context.globals.namespace.is_none() && context.globals.context.is_none();
-        if !is_own {
+        // With such a flag, the files belong to another release. That one needs its credentials.
+        let Globals { namespace, context: kube_context, kubeconfig, .. } = &context.globals;
+        if namespace.is_some() || kube_context.is_some() || kubeconfig.is_some() {
             self.files.clear();
-            plan.warnings.push("with --namespace or --context, the profile and its secrets stay: another release may need them".into());
-        } else if is_a_base(context, &profile.path) {
+            let warning = "with --namespace, --context or --kubeconfig, the profile and its \
+                           secrets stay: another release may need them";
+            plan.warnings.push(warning.into());
+        } else if is_a_base(&profile.path) {
             self.files.pop();
             plan.warnings.push("the profile stays, because another one extends it".into());
+        }
+        if is_release_gone && profile.context.is_none() && !self.files.is_empty() {
+            let warning = "the release is not in this cluster, and the profile names no context; \
+                           if the release runs in another cluster, it still needs these files";
+            plan.warnings.push(warning.into());
         }
 
         let files = [
@@ -175,9 +183,9 @@ impl<'a> Remains<'a> {
     }
 }
 
-fn is_a_base(context: &Context, path: &Path) -> bool {
-    let others = profile::list(&context.search_path());
-    others.iter().any(|other| Layers::of(&other.path).is_ok_and(|layers| layers.has_base(path)))
+fn is_a_base(path: &Path) -> bool {
+    let others = profile::beside(path);
+    others.iter().any(|other| Layers::of(other).is_ok_and(|layers| layers.has_base(path)))
 }
 
 #[derive(Debug)]
