@@ -69,6 +69,11 @@ fn read_merged(
     path: &Path,
     lookup: ChartLookupFn<'_>,
 ) -> Result<Profile, LoadError> {
+    let lost = layers.lost_fields();
+    if !lost.is_empty() {
+        return Err(InvalidProfile::new(path, lost).into());
+    }
+
     let mut profile = read_with(&yaml::block(&layers.merged(), 0), path, lookup);
     if let Err(LoadError::Invalid(error)) = &mut profile {
         layers.relocate(&mut error.mistakes);

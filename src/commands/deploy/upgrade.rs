@@ -144,7 +144,8 @@ fn set_tag(context: &Context, profile: &mut Profile, tag: &str) -> Result<Option
         return Ok(None);
     }
 
-    let preview = edit::preview(context, profile, |old| profile::edit::with_tag(old, tag))?;
+    let merged = &profile.text.0;
+    let preview = edit::preview(context, profile, |old| profile::edit::with_tag(old, merged, tag))?;
     let Some((edited, text)) = preview else {
         let path = profile.path.display();
         let message = format!("mqctl cannot write the image tag `{tag}` to `{path}`");

@@ -12,9 +12,10 @@ pub(crate) fn with_replicas(text: &str, replicas: u32) -> Option<String> {
     with_field(text, &["replicas"], replicas.into())
 }
 
-/// Sets `image.tag` if the profile has that field, and otherwise `version`.
-pub(crate) fn with_tag(text: &str, tag: &str) -> Option<String> {
-    if yaml::read(text).ok()?.place(&["image", "tag"]).is_some() {
+/// Sets `image.tag` if the profile has that field, and otherwise `version`. `merged` is the text
+/// with the inherited fields.
+pub(crate) fn with_tag(text: &str, merged: &str, tag: &str) -> Option<String> {
+    if yaml::read(merged).ok()?.place(&["image", "tag"]).is_some() {
         return with_field(text, &["image", "tag"], tag.into());
     }
 
@@ -63,7 +64,8 @@ pub(crate) fn with_field(text: &str, path: &[&str], value: Value) -> Option<Stri
 }
 
 /// Returns the byte offset and the text for a field that the profile lacks. The field goes before
-/// the other keys of the deepest mapping that exists; at the top level, before `namespace`.
+/// the other keys of the deepest mapping that exists; at the top level, before `namespace`, unless
+/// that is inherited.
 fn new_field(
     text: &str,
     document: &Document,
@@ -79,7 +81,7 @@ fn new_field(
         parent.iter().fold(&document.value, |mapping, key| &mapping[*key]).as_object()?;
     let place_of = |key: &str| document.key_place(&[parent, &[key]].concat());
     let next = match parent {
-        [] => place_of("namespace")?,
+        [] if siblings.contains_key("namespace") => place_of("namespace")?,
         _ => siblings.keys().filter_map(|key| place_of(key)).min()?,
     };
 
@@ -171,8 +173,10 @@ mod tests {
             ),
             (r#"{"image":{"tag":"3.10.8"}}"#, r#"{"image":{"tag":"4.2.5-management"}}"#),
         ] {
-            assert_eq!(with_tag(text, "4.2.5-management").as_deref(), Some(expected));
+            assert_eq!(with_tag(text, text, "4.2.5-management").as_deref(), Some(expected));
         }
-        assert_eq!(with_tag("namespace: q\nversion: 4.0.5\n", "4.2.5-alpine"), None);
+
+        let text = "namespace: q\nversion: 4.0.5\n";
+        assert_eq!(with_tag(text, text, "4.2.5-alpine"), None);
     }
 }

@@ -70,6 +70,24 @@ impl Layers {
         Ok(Self(layers))
     }
 
+    /// A profile that silently lost these would work in any cluster, or generate new secrets.
+    pub(in crate::profile) fn lost_fields(&self) -> Vec<Diagnostic> {
+        let Some(((_, own), bases)) = self.0.split_first() else { return Vec::new() };
+
+        let mut mistakes = Vec::new();
+        for key in ["context", "credentials"] {
+            let base = bases.iter().find(|(_, base)| !base.value[key].is_null());
+            if let (Some((file, _)), None) = (base, own.value.get(key)) {
+                let message = format!(
+                    "`{key}` of {} is not inherited; set it in this file, or write `{key}: null`",
+                    file.display()
+                );
+                mistakes.push(Diagnostic::at(own.nearest_place(&[EXTENDS]), &[EXTENDS], message));
+            }
+        }
+        mistakes
+    }
+
     /// The fields of a profile with the same meaning, and without a base.
     pub(crate) fn merged(&self) -> Map<String, Value> {
         let mut fields = Map::new();
@@ -77,6 +95,7 @@ impl Layers {
             fields.retain(|key, _| !NEVER_INHERITED.contains(&key.as_str()));
             merge(&mut fields, own);
         }
+        fields.retain(|key, value| !(NEVER_INHERITED.contains(&key.as_str()) && value.is_null()));
         fields.remove(EXTENDS);
         fields
     }
@@ -88,7 +107,9 @@ impl Layers {
     /// Where this key stands. The file is `None` for the profile's own.
     pub(crate) fn locate(&self, path: &[&str]) -> Option<(Option<&Path>, Position)> {
         let fields = Value::Object(self.merged());
-        path.iter().try_fold(&fields, |section, key| section.get(key))?;
+        path.iter().try_fold(&fields, |section, key| {
+            section.get(key).or_else(|| section.get(key.parse::<usize>().ok()?))
+        })?;
 
         self.0.iter().enumerate().find_map(|(index, (file, document))| {
             Some(((index > 0).then_some(file.as_path()), document.key_place(path)?))

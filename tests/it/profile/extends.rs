@@ -36,11 +36,24 @@ fn inherits_neither_target_nor_credentials_nor_a_removed_key() {
     let base = format!(
         "{PROFILE}release: staging\ncontext: other\ncredentials: {{username: x}}\nreplicas: 1\n"
     );
-    let world = with(&base, "extends: _base.yaml\nreplicas: null\n");
+    let silent = with(&base, "extends: _base.yaml\n").run(&["plan", "prodmq"]).assert_exit(65);
+    for key in ["context", "credentials"] {
+        assert!(silent.stderr.contains(&format!("or write `{key}: null`")), "{silent}");
+    }
+
+    let own = "extends: _base.yaml\nreplicas: null\ncontext: null\ncredentials: null\n";
+    let world = with(&base, own);
 
     let values = ["release", "context", "credentials.username", "replicas"]
         .map(|path| field(&world, path)["value"].take());
     assert_eq!(json!(values), json!(["prodmq", "test", "user", 3]));
+}
+
+#[test]
+fn an_error_in_an_inherited_list_names_its_own_line() {
+    let base = "format: 1\nnamespace: shop\nusers:\n  - name: orders\n    tagz: []\n";
+    let run = with(base, "extends: _base.yaml\n").run(&["plan", "prodmq"]).assert_exit(65);
+    assert!(run.stderr.contains("_base.yaml:5"), "{run}");
 }
 
 #[test]

@@ -52,6 +52,23 @@ fn with_next_image(version: &str, next_version: &str) -> World {
 }
 
 #[test]
+fn writes_the_version_to_a_profile_that_inherits_everything() {
+    for (inherited, written) in [
+        ("version: 4.2.5", "version: 4.3.6"),
+        ("image: {tag: 4.2.5-management}", "image: {tag: 4.3.6-management}"),
+    ] {
+        let world = running("4.2.5");
+        let base = format!("{PROFILE}{inherited}\n");
+        world.profile("_base", &base);
+        world.profile("prodmq", "extends: _base.yaml\n");
+
+        let run = upgrade(&world, "4.3.6", &[]);
+        assert_eq!(version_line(&world), format!("{written}\nextends: _base.yaml\n"), "{run}");
+        assert_eq!(std::fs::read_to_string(world.path("work/profiles/_base.yaml")).unwrap(), base);
+    }
+}
+
+#[test]
 fn shows_all_steps_from_3_10_as_one_plan() {
     let world = with_next_image("3.10.8", "3.11.28");
     let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
