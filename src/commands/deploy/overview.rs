@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 use super::release_change::ReleaseChange;
-use super::steps::distribution;
+use super::steps::{distribution, recreate_statefulset};
 use super::{object_changes, rollout};
 use crate::commands::backup::counts::Census;
 use crate::context::Context;
@@ -47,6 +47,11 @@ pub(super) fn fetch(
     change: &ReleaseChange<'_>,
     plan: &Plan,
 ) -> Option<Overview> {
+    // The steps that repair an interrupted Helm may restart or delete pods.
+    if change.state.release.as_ref().is_some_and(|release| release.pending()) {
+        return None;
+    }
+
     let set = change.state.stateful_set.as_ref().filter(|_| plan.changes())?;
     let applied = record::decode(change.state.secret_annotations.profile.as_ref()?)?;
     let running = broker_container(&set.manifest, change.release);
@@ -80,6 +85,9 @@ pub(super) fn fetch(
     let mut page = Page::from(Table::new(rows).indent(2));
     let mut effects = effects(context, change, plan);
     effects.extend(changed_ports(change, running));
+    if recreate_statefulset::recreates(change) {
+        effects.push(["objects", "the StatefulSet is recreated; the volumes stay"].map(Into::into));
+    }
     if !effects.is_empty() {
         page.blank();
         page.table(Table::new(effects).indent(2));
@@ -159,6 +167,9 @@ fn compare(old: &Settings, new: &Settings) -> Vec<[Text; 2]> {
         if let ([from], [to]) = (removed.as_slice(), added.as_slice()) {
             rows.push([Style::Changed.text(format!("~ {name}")), format!("{from} -> {to}").into()]);
             continue;
+        }
+        if removed.is_empty() && added.is_empty() && before != after {
+            rows.push([Style::Changed.text(format!("~ {name}")), "in another order".into()]);
         }
         rows.extend(
             removed

@@ -56,6 +56,27 @@ fn an_empty_list_is_no_change() {
 }
 
 #[test]
+fn a_larger_volume_announces_the_new_stateful_set() {
+    let world = applied("");
+    world.profile("prodmq", &format!("{PROFILE}storage: {{size: 16Gi}}\n"));
+    world.object("next", &json!({"manifest": DEPLOYED.replace("8Gi", "16Gi")}));
+
+    let page = world.run(&["plan", "prodmq"]).assert_exit(0).stdout;
+    assert!(
+        page.contains("8Gi -> 16Gi") && page.contains("the StatefulSet is recreated"),
+        "{page}"
+    );
+}
+
+#[test]
+fn another_order_is_a_change() {
+    let before = "values: {tolerations: [{key: a}, {key: b}]}\n";
+    let after = "values: {tolerations: [{key: b}, {key: a}]}\n";
+    let page = plan(before, after, &[]);
+    assert!(page.contains("~ values.tolerations   in another order"), "{page}");
+}
+
+#[test]
 fn a_named_entry_of_a_list_shows_only_its_changed_field() {
     let variables = |zone: &str| {
         let entries = format!("{{name: LANG, value: C}}, {{name: TZ, value: {zone}}}");
