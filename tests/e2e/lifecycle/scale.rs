@@ -67,11 +67,12 @@ fn replicas_in_the_profile(world: &mut World) {
     // Without its last step, the upgrade leaves all messages on the first volume.
     world.set_field("/replicas", 3.into());
     kill_after(world, &UPGRADE, "helm release upgraded");
-    world.namespace.until("status warns", 2 * BOOT, |_| {
-        let status = world.mqctl(&["status", NAME, "-o", "json"]).json();
-        status["verdict"] == "healthy" && status["warnings"][0].is_object()
+    world.namespace.until("the new brokers are ready", 2 * BOOT, |namespace| {
+        namespace.object("statefulset", NAME)["status"]["readyReplicas"] == 3
     });
-    let warning = world.mqctl(&["status", NAME, "-o", "json"]).json()["warnings"][0].clone();
+    let status = world.mqctl(&["status", NAME, "-o", "json"]).json();
+    assert_eq!(status["problems"][0]["code"], "UNFINISHED", "{status}");
+    let warning = &status["warnings"][0];
     let loss = "1 quorum queue and 1 stream have too few running members: messages would be lost with the volume of mq-0";
     assert_eq!(warning["message"], loss);
     assert!(world.mqctl(&["doctor", NAME, "--fail-on", "warning"]).expect(4).stdout.contains(loss));
