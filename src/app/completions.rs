@@ -122,7 +122,10 @@ fn candidates(source: Source) -> Vec<CompletionCandidate> {
 
     let found: BTreeSet<String> =
         std::iter::from_fn(|| receiver.recv_timeout(PATIENCE).ok()).collect();
-    found.into_iter().map(CompletionCandidate::new).collect()
+
+    // The shell inserts a candidate as it is, and others may have chosen the name of a file.
+    let is_plain = |word: &String| shell_words::quote(word) == **word;
+    found.into_iter().filter(is_plain).map(CompletionCandidate::new).collect()
 }
 
 /// The script passes the words of the command line after `--`.

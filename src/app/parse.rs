@@ -47,10 +47,16 @@ fn reword(error: clap::Error) -> clap::Error {
 
 /// Prints a page of help, or a mistake in the style of all other errors.
 pub(crate) fn report(error: &clap::Error) -> ExitCode {
-    let text = error.to_string();
-    let Some(text) = text.strip_prefix("error: ") else { return output::print_help(error) };
     let words: Vec<String> = args_os().map(|word| word.to_string_lossy().into_owned()).collect();
-    output::set_format(requested_format(&words));
+    let format = requested_format(&words);
+
+    let text = error.to_string();
+    let text = match text.strip_prefix("error: ") {
+        Some(mistake) => mistake,
+        None if error.use_stderr() && format != Format::Text => "a command is missing",
+        None => return output::print_help(error),
+    };
+    output::set_format(format);
 
     let mut message = Vec::new();
     let mut hints = Vec::new();

@@ -26,6 +26,7 @@ fn offered(words: &str, last: usize) -> String {
     let world = World::installed();
     world.write("home/kubeconfig", "current-context: test\ncontexts: [{name: test}]\n");
     world.profile("staging", PROFILE);
+    world.profile("s$(reboot)", PROFILE);
     offered_in(&world, words, last)
 }
 

@@ -110,6 +110,12 @@ fn prints_the_overview_without_a_command() {
 }
 
 #[test]
+fn a_missing_command_is_a_failure_in_json() {
+    let run = World::new().run(&["queues", "-o", "json"]).assert_exit(64);
+    assert!(run.json().to_string().contains("a command is missing"), "{run}");
+}
+
+#[test]
 fn global_flags_have_their_own_page() {
     let world = World::new();
     let command = world.run(&["help", "credentials", "show"]).assert_exit(0).stdout;
