@@ -111,7 +111,7 @@ fn prints_the_overview_without_a_command() {
 
 #[test]
 fn a_missing_command_is_a_failure_in_json() {
-    let run = World::new().run(&["queues", "-o", "json"]).assert_exit(64);
+    let run = World::new().run(&["-o", "json", "queues"]).assert_exit(64);
     assert!(run.json().to_string().contains("a command is missing"), "{run}");
 }
 
