@@ -12,6 +12,7 @@ use super::{object_changes, rollout};
 use crate::commands::backup::counts::Census;
 use crate::context::Context;
 use crate::engine::{Impact, Overview, Plan};
+use crate::helm::HelmRelease;
 use crate::kube::objects;
 use crate::profile::{self, Release, record};
 use crate::rabbitmq::broker::{self, Function};
@@ -48,7 +49,7 @@ pub(super) fn fetch(
     plan: &Plan,
 ) -> Option<Overview> {
     // The steps that repair an interrupted Helm may restart or delete pods.
-    if change.state.release.as_ref().is_some_and(|release| release.pending()) {
+    if change.state.release.as_ref().is_some_and(HelmRelease::pending) {
         return None;
     }
 
