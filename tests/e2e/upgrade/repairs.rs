@@ -231,7 +231,7 @@ fn record(helm: Helm) {
     }
     assert_ne!(world.helm(&["uninstall", NAME]).code, Some(0), "helm cannot uninstall");
     assert_eq!(world.releases()[0].0, "uninstalling");
-    for page in [world.mqctl(&["status", NAME]).expect(0), world.mqctl(&["doctor", NAME]).expect(4)]
+    for page in [world.mqctl(&["status", NAME]).expect(1), world.mqctl(&["doctor", NAME]).expect(4)]
     {
         assert!(page.stdout.contains("mqctl upgrade mq --repair-record"), "{}", page.summary());
     }
