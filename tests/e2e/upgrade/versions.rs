@@ -67,9 +67,10 @@ fn tag_in_profile(world: &World) -> Value {
     serde_json::from_str::<Value>(&text).expect("the profile is still JSON")["image"]["tag"].take()
 }
 
+/// An upgrade that was killed makes `status` exit with 1, although the brokers run.
 #[track_caller]
-fn assert_runs(world: &World, version_and_store: &str) {
-    let status = world.mqctl(&["status", NAME]).expect(0);
+fn assert_status(world: &World, exit_code: i32, version_and_store: &str) {
+    let status = world.mqctl(&["status", NAME]).expect(exit_code);
     assert!(
         status.stdout.contains(&format!("RabbitMQ {version_and_store}")),
         "{}",
@@ -91,12 +92,12 @@ fn four_versions() {
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["nothing was changed"]);
     kill_after(&world, &upgrade, "helm release upgraded");
     kill_after(&world, &upgrade, "feature flags of 3.13 enabled");
-    assert_runs(&world, "3.13.7 (Mnesia)");
+    assert_status(&world, 1, "3.13.7 (Mnesia)");
     kill_in_rollout(&world, &upgrade, "4.2.5-management");
     kill_after(&world, &upgrade, "feature flags of 4.2 enabled");
-    assert_runs(&world, "4.2.5 (Khepri)");
+    assert_status(&world, 1, "4.2.5 (Khepri)");
     world.mqctl(&upgrade).expect(0);
-    assert_runs(&world, "4.3.6 (Khepri)");
+    assert_status(&world, 0, "4.3.6 (Khepri)");
     let again = world.mqctl(&upgrade).expect(0);
     assert!(again.stdout.contains("nothing to change"), "{}", again.summary());
     assert_back(&world, &password);
@@ -123,7 +124,7 @@ fn two_versions(world: &mut World) {
 
     world.set_field("/image/tag", KHEPRI.into());
     world.mqctl(&["upgrade", NAME, "--yes", "--enable-feature-flags"]).expect(0);
-    assert_runs(world, "4.3.6 (Khepri)");
+    assert_status(world, 0, "4.3.6 (Khepri)");
     assert_back(world, &password);
 }
 
