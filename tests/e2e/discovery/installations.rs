@@ -129,12 +129,25 @@ pub(super) fn argo_application(world: &World) {
 }
 
 pub(super) fn rabbitmq_cluster(world: &World) {
+    // The operator's own startup probe, with more than its 5 s. Each probe that times out leaves an
+    // Erlang VM running, and on a busy machine these starve all pods of the node.
+    let is_formed =
+        "rabbitmqctl eval 'rabbit_nodes:reached_target_cluster_size().' | grep -q '^true$'";
+    let broker = json!({
+        "name": "rabbitmq",
+        "startupProbe": {
+            "exec": {"command": ["/bin/bash", "-c", is_formed]},
+            "periodSeconds": 15, "timeoutSeconds": 60, "failureThreshold": 30,
+        },
+    });
+
     let cluster = json!({
         "apiVersion": "rabbitmq.com/v1beta1", "kind": "RabbitmqCluster", "metadata": {"name": NAME},
         "spec": {
             "replicas": 2, "image": broker_image(world), "persistence": {"storage": "1Gi"},
             "resources": world.profile["values"]["resources"],
             "delayStartSeconds": 5, "terminationGracePeriodSeconds": 30,
+            "override": {"statefulSet": {"spec": {"template": {"spec": {"containers": [broker]}}}}},
         },
     });
     apply(world, &[cluster]);
