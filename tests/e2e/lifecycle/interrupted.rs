@@ -129,11 +129,12 @@ fn rotations(world: &mut World) {
     assert_eq!(world.credentials().agree(), before);
     world.assert_healthy();
 
-    // The outage begins while the broker stops, and is longer than the duration of the Lease.
+    // The outage begins while the broker starts, and is longer than the duration of the Lease. A
+    // stop can be over before mqctl has seen it.
     let proxy = ApiProxy::open(&world.namespace, &world.root());
     world.kubeconfig = Some(proxy.kubeconfig.clone());
     let mut rotate = world.start(&COOKIE);
-    rotate.wait_for_stderr("mq-0 stopping", STEP);
+    rotate.wait_for_stderr("mq-0 starting", STEP);
     proxy.shut_for(Duration::from_secs(50));
     rotate.wait(STEP).expect(0).assert_stderr(&["the API server answers again"]);
     world.kubeconfig = None;
