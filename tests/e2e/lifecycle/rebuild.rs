@@ -73,7 +73,7 @@ fn assert_rebuilt(world: &World, password: &str, objects: &Objects, old_volumes:
 fn running(world: &World) {
     let (password, objects) = fill(world);
     let old = volumes(world);
-    let lost = Kind::BOTH.map(|kind| format!("{MESSAGES}  / {}", queue(kind)));
+    let lost = Kind::BOTH.map(|kind| format!("{MESSAGES}  {}", queue(kind)));
     world.mqctl(&["rebuild", NAME, "--yes"]).expect(64).assert_stderr(&[
         "40 messages will be lost",
         &lost[0],

@@ -24,9 +24,11 @@ pub(super) fn tests() -> Vec<Test> {
 /// Returns the reported differences and their kinds, in order.
 fn told(world: &World, verb: &str) -> (Vec<Value>, Vec<String>) {
     let ran = world.mqctl(&[verb, NAME, "-o", "json"]);
-    // Drift changes the verdict only if it keeps clients from the brokers.
-    let lacks_service = ran.json()["problems"][0]["code"] == "NO-ENDPOINTS";
-    let report = ran.expect(i32::from(lacks_service)).json();
+    // Drift changes the verdict only if it keeps clients from the brokers, or if an upgrade was
+    // killed.
+    let problem = ran.json()["problems"][0]["code"].take();
+    let is_unhealthy = problem == "NO-ENDPOINTS" || problem == "UNFINISHED";
+    let report = ran.expect(i32::from(is_unhealthy)).json();
 
     let drift = report["drift"].as_array().expect("a list").clone();
     let kinds = drift.iter().map(|one| one["kind"].as_str().expect("a kind").to_owned()).collect();
