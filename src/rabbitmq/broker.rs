@@ -130,6 +130,8 @@ pub enum Function {
     RequireForgotten,
     #[strum(serialize = "mqctl_cluster:register_projections")]
     RegisterProjections,
+    #[strum(serialize = "mqctl_cluster:write_to_khepri")]
+    WriteToKhepri,
 }
 
 impl Function {

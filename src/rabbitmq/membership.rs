@@ -68,6 +68,12 @@ pub(crate) fn shrink_quorum_queues(target: &Target, pod: &str) -> Op {
     Function::ShrinkQuorumQueues.without_input().op(target, pod)
 }
 
+/// Makes the leader of Khepri send its log to members that have lost theirs. It needs a majority,
+/// and changes no metadata.
+pub(crate) fn write_to_khepri(target: &Target, pod: &str) -> Op {
+    Function::WriteToKhepri.without_input().op(target, pod)
+}
+
 /// Succeeds if the broker is no member of the cluster, or if it has joined again and runs.
 pub(crate) fn require_forgotten(target: &Target, pod: &str, broker: &str) -> Op {
     Function::RequireForgotten.with(json!({"broker": broker})).op(target, pod)

@@ -102,6 +102,7 @@ fn call_function(
         | "mqctl_cluster:register_projections"
         | "mqctl_cluster:require_forgotten"
         | "mqctl_cluster:shrink_quorum_queues"
+        | "mqctl_cluster:write_to_khepri"
         | "mqctl_definitions:delete"
         | "mqctl_members:forget"
         | "mqctl_members:join"

@@ -10,7 +10,7 @@ use super::{RecoverArgs, StrategyChoice};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::release::state::recovery_note::RecoveryInProgress;
-use crate::text::mqctl;
+use crate::text::{Text, mqctl};
 use crate::ui::output;
 use crate::ui::prompt::{self, Interactivity};
 use crate::ui::screen::Stream;
@@ -199,10 +199,21 @@ fn require_recommended<'a>(
     if outage.tried().is_some() {
         return Err(failure
             .hint(mqctl!["doctor", name].comment("why brokers fail to start"))
-            .hint(rebuild_hint(name)));
+            .hint(replace_hint(outage).unwrap_or_else(|| rebuild_hint(name))));
     }
     let mut failure =
         failure.hint(mqctl!["recover", name, "--evidence-only"].comment("show the evidence"));
     failure.hints.extend(last_resort(name, &outage.readings.evidence));
     Err(failure)
+}
+
+/// Returns the command that gives up the data of the only broker that does not run. That loses less
+/// than a rebuild. It is never recommended, because the cause may not be in the data.
+fn replace_hint(outage: &Outage) -> Option<Text> {
+    let pod = &outage.readings.evidence.nodes.iter().find(|node| !node.runs)?.pod;
+    let option = outage.evaluate(Strategy::Replace, Some(pod));
+
+    let name = &outage.release.profile.name;
+    let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", pod];
+    option.details.is_ok().then(|| replace.comment(format!("the last resort: {}", option.risk)))
 }

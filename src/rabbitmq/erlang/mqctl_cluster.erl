@@ -2,7 +2,7 @@
 -module(mqctl_cluster).
 
 -export([evidence/1, await_dispensable/1, force_load/1, shrink_quorum_queues/1, require_forgotten/1]).
--export([register_projections/1]).
+-export([register_projections/1, write_to_khepri/1]).
 
 
 %% What the broker knows of the last stop. A fact that it cannot tell, or that its store does not have, is `null`.
@@ -62,6 +62,14 @@ shrink_quorum_queues(_Input) ->
 register_projections(_Input) ->
     mqctl_versions:uses_khepri() =:= true orelse mqctl_errors:fail("the broker does not use Khepri"),
     ok = mqctl_versions:register_projections().
+
+
+%% Adds an entry to the log of Khepri that changes no metadata. A member that has lost its log waits until the leader has
+%% such a new entry for it: only then does the leader see what else the member lacks (seen on 4.3.6).
+-spec write_to_khepri(map()) -> ok.
+write_to_khepri(_Input) ->
+    mqctl_versions:uses_khepri() =:= true orelse mqctl_errors:fail("the broker does not use Khepri"),
+    ok = khepri:delete(rabbitmq_metadata, [mqctl_never_created], #{timeout => 20000}).
 
 
 %% A member that runs counts as forgotten: an earlier recovery was killed after it had joined again.

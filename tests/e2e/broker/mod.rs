@@ -316,7 +316,14 @@ fn members(caller: &Caller<'_>) {
     caller.call(Function::RequireForgotten, json!({"broker": "rabbit@gone"}));
     if caller.call(Function::ReadEvidence, json!({}))["khepri"] == true {
         caller.call(Function::RegisterProjections, json!({}));
+
+        let last_index =
+            || caller.call(Function::ReadEvidence, json!({}))["raft"]["last_index"].as_u64();
+        let before = last_index();
+        caller.call(Function::WriteToKhepri, json!({}));
+        assert!(last_index() > before, "the log has a new entry");
     } else {
+        caller.assert_fails(Function::WriteToKhepri, json!({}), "does not use Khepri");
         caller.assert_fails(Function::RegisterProjections, json!({}), "does not use Khepri");
     }
     caller.call(Function::ShrinkStreams, json!({"lost": ["rabbit@gone"]}));

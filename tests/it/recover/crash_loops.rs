@@ -10,8 +10,9 @@ use serde_json::json;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 use crate::recover::evidence::{RECOVER, RUNS, probe};
+use crate::recover::queues::recorded;
 use crate::recover::resume::nothing_is_left;
-use crate::recover::{AUTO, stateful_set, trap};
+use crate::recover::{AUTO, khepri, stateful_set, trap};
 
 /// `prodmq-0` serves clients, and `prodmq-1` fails repeatedly.
 pub fn one_fails() -> World {
@@ -89,8 +90,8 @@ fn restores_the_backup_after_a_second_failed_upgrade() {
     assert_eq!(fs::read_to_string(path("mqctl-copy-of-rabbit@q-0.1/schema.DAT")).unwrap(), "half");
 }
 
-#[test]
-fn does_not_repeat_a_strategy_that_did_not_help() {
+/// Returns the world of `one_fails` after `together` has timed out, and the note of that run.
+fn tried_together() -> (World, String) {
     let world = one_fails();
     let mut set = stateful_set("Parallel", true);
     set["status"]["readyReplicas"] = json!(2);
@@ -105,18 +106,72 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
         .iter()
         .find(|call| call.stdin.contains("tried.json"))
         .unwrap_or_else(|| panic!("{run}"));
+    (world, noted.stdin.clone())
+}
 
-    world.write("cluster/configmap.prodmq-mqctl-evidence", &noted.stdin);
+#[test]
+fn does_not_repeat_a_strategy_that_did_not_help() {
+    let (world, note) = tried_together();
+
+    world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
     let json = world.run(&[&RECOVER[..], &["-o", "json"]].concat());
     assert!(json.stdout.contains("and did not help: prodmq-1 still fails to start"), "{json}");
 
-    world.write("cluster/configmap.prodmq-mqctl-evidence", &noted.stdin);
+    world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("and did not help: prodmq-1 still fails to start"), "{run}");
     assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
     world
         .run(&["recover", "prodmq", "--strategy", "together", "--yes", "--timeout", "1s"])
         .assert_exit(75);
+}
+
+#[test]
+fn the_last_resort_for_one_broker_is_to_replace_it() {
+    let (world, note) = tried_together();
+    world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
+    let queues = recorded("healthy", "prodmq");
+    world.respond("kubectl * exec *queues:list*false*", 0, &format!("mqctl {queues}"), "");
+
+    let run = world.run(&AUTO).assert_exit(78);
+    assert!(!run.stderr.contains("mqctl rebuild"), "{run}");
+
+    let hint = run.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: mqctl "));
+    let (command, cost) = hint.and_then(|hint| hint.split_once('#')).expect("a hint");
+    assert_eq!(cost, " the last resort: loses the classic queues of prodmq-1 with their messages");
+
+    let replace = world.run(&command.split_whitespace().collect::<Vec<_>>()).assert_exit(64);
+    assert!(replace.stderr.contains("classic queue"), "{replace}");
+    assert!(replace.stderr.contains("--confirm prodmq"), "{replace}");
+}
+
+#[test]
+fn the_last_resort_for_two_brokers_is_a_rebuild() {
+    let (world, note) = tried_together();
+    world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
+    let crashed = fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
+    world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
+    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
+
+    let run = world.run(&AUTO).assert_exit(78);
+    assert!(run.stderr.contains("hint: mqctl rebuild prodmq"), "{run}");
+}
+
+#[test]
+fn wakes_the_leader_of_khepri_for_a_stopped_member() {
+    let wakes_leader = |world: &World| {
+        let run = world.run(&AUTO).assert_exit(0);
+        run.plan_changes().iter().any(|call| call.to_string().contains("write_to_khepri"))
+    };
+    assert!(!wakes_leader(&one_fails()), "Mnesia has no leader");
+
+    let world = one_fails();
+    for pod in ["prodmq-0", "prodmq-2"] {
+        let runs = RUNS.replace(r#""khepri":false"#, r#""khepri":true"#);
+        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], &runs));
+    }
+    PODS.iter().for_each(|pod| khepri(&world, pod));
+    assert!(wakes_leader(&world));
 }
 
 /// The old volume was deleted, and the broker cannot join with the data on the new one.

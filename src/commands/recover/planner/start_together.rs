@@ -2,8 +2,10 @@
 
 use super::Recovery;
 use crate::commands::recover::evidence::BrokerEvidence;
+use crate::commands::recover::evidence::broker_reading::MetadataStore;
 use crate::engine::Step;
 use crate::kube::{kubectl, recovery};
+use crate::rabbitmq::membership;
 use crate::release::state::PodState;
 
 impl Recovery<'_> {
@@ -29,8 +31,27 @@ impl Recovery<'_> {
             }
         }
 
+        steps.extend(self.wake_khepri_leader());
         steps.push(self.all_ready());
         steps
+    }
+
+    /// An idle leader believes that a stopped member still has all entries of the log, and sends it
+    /// nothing. Without a majority there is an election, after which the leader asks each member.
+    fn wake_khepri_leader(&self) -> Option<Step> {
+        let running = self
+            .evidence
+            .pods_where(|node| node.runs && node.store() == Some(MetadataStore::Khepri));
+        let has_leader = 2 * running.len() > self.evidence.nodes.len();
+        if !has_leader || self.evidence.healthy() {
+            return None;
+        }
+
+        let detail = "a write without effect, so that it sends what the others lack";
+        let step = Step::changes("wake the leader of Khepri", detail)
+            .try_run(membership::write_to_khepri(self.target, &running[0]))
+            .done("leader of Khepri asked to send its log");
+        Some(step)
     }
 
     /// Whether an earlier run has left a force boot or missing ordinals in the StatefulSet.
