@@ -54,7 +54,7 @@ fn run(fault: &Fault, idle: &Idle) {
     let broken_promises = release.drill(fault);
     assert!(broken_promises.is_empty(), "{}\n{}", broken_promises.join("\n"), release.transcript());
 
-    if fault.leaves_whole {
+    if fault.leaves_whole && fault.setup.is_cheap_when_idle() {
         idle.lock().expect("no row fails with the lock").push(release);
     }
 }

@@ -41,6 +41,12 @@ impl Setup {
         Self { chart: Chart::Of(family), helm, tag: family.tag(), brokers }
     }
 
+    /// The probes of two public charts start RabbitMQ's CLI. Three such brokers keep half a core
+    /// busy without any client.
+    pub(crate) fn is_cheap_when_idle(self) -> bool {
+        !matches!(self.chart, Chart::Of(Family::CloudPirates | Family::Groundhog2k))
+    }
+
     /// Writes the profile. Installs the operator if the chart needs it, but no release.
     pub(crate) fn world(self, name: &str) -> World {
         let mut world = World::new(name, self.helm, self.tag, self.brokers);
