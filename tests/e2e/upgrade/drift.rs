@@ -26,7 +26,7 @@ fn told(world: &World, verb: &str) -> (Vec<Value>, Vec<String>) {
     let ran = world.mqctl(&[verb, NAME, "-o", "json"]);
     // Drift changes the verdict only if it keeps clients from the brokers, or if an upgrade was
     // killed.
-    let problem = ran.json()["problems"][0]["code"].take();
+    let problem = ran.json()["problems"][0]["code"].clone();
     let is_unhealthy = problem == "NO-ENDPOINTS" || problem == "UNFINISHED";
     let report = ran.expect(i32::from(is_unhealthy)).json();
 
