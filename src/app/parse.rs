@@ -89,10 +89,16 @@ pub(crate) fn report(error: &clap::Error) -> ExitCode {
 /// clap stops at the first mistake, which may come before the flag.
 #[expect(clippy::disallowed_methods, reason = "door: no context exists without a command line")]
 fn requested_format(words: &[String]) -> Format {
-    let flag = words.iter().enumerate().find_map(|(index, word)| {
-        let rest = word.strip_prefix("--output").or_else(|| word.strip_prefix("-o"))?;
-        if rest.is_empty() { words.get(index + 1).cloned() } else { Some(rest.replace('=', "")) }
+    let format_named = |name: &str| Format::from_str(name, false).ok();
+
+    let by_flag = words.iter().enumerate().find_map(|(index, word)| {
+        let rest = match word.strip_prefix("--") {
+            Some(long) => long.strip_prefix("output")?,
+            // Short flags can share a word, as in `-Ao json`.
+            None => word.strip_prefix('-')?.split_once('o')?.1,
+        };
+        let name = if rest.is_empty() { words.get(index + 1)? } else { rest };
+        format_named(name.trim_start_matches('='))
     });
-    let name = flag.or_else(|| std::env::var("MQCTL_OUTPUT").ok()).unwrap_or_default();
-    Format::from_str(&name, false).unwrap_or(Format::Text)
+    by_flag.or_else(|| format_named(&std::env::var("MQCTL_OUTPUT").ok()?)).unwrap_or(Format::Text)
 }

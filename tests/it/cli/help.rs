@@ -116,6 +116,15 @@ fn a_missing_command_is_a_failure_in_json() {
 }
 
 #[test]
+fn a_mistake_is_json_in_each_spelling_of_the_flag() {
+    for flag in ["--output json", "--output=json", "-ojson", "-o=json", "-Ao json", "-qvojson"] {
+        let line = format!("list --unknown -nfoo {flag}");
+        let run = World::new().run(&line.split(' ').collect::<Vec<_>>()).assert_exit(64);
+        assert!(run.json().to_string().contains("--unknown"), "{run}");
+    }
+}
+
+#[test]
 fn global_flags_have_their_own_page() {
     let world = World::new();
     let command = world.run(&["help", "credentials", "show"]).assert_exit(0).stdout;
