@@ -66,11 +66,23 @@ fn everything_spares_the_files_that_another_release_may_need() {
     world.write("work/prodmq.yaml", PROFILE);
     world.write("work/staging.yaml", "extends: prodmq.yaml\n");
     assert!(plan(&["--profile", "prodmq.yaml"]).contains("another one extends it"));
+    world.write("work/staging.yaml", "extends: prodmq.yaml\nreplicas: [\n");
+    assert!(plan(&["--profile", "prodmq.yaml"]).contains("the profile stays"));
 
     let warning = "the release is not in this cluster";
     assert!(!plan(&["prodmq"]).contains(warning));
     world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
     assert!(plan(&["prodmq"]).contains(warning));
+}
+
+#[test]
+fn everything_deletes_only_files_if_the_namespace_is_gone() {
+    let world = World::with_secrets();
+
+    let run = world.run(&["delete", "prodmq", "--purge", "--everything", "--confirm", "prodmq"]);
+
+    assert!(run.assert_exit(0).calls.iter().all(|call| !call.stdin.contains("\"Lease\"")));
+    assert!(!world.path(SECRETS_FILE).exists());
 }
 
 #[test]

@@ -149,9 +149,10 @@ impl<'a> Remains<'a> {
             let warning = "with --namespace, --context or --kubeconfig, the profile and its \
                            secrets stay: another release may need them";
             plan.warnings.push(warning.into());
-        } else if is_a_base(&profile.path) {
+        } else if may_be_a_base(&profile.path) {
             self.files.pop();
-            plan.warnings.push("the profile stays, because another one extends it".into());
+            let warning = "the profile stays, because another one extends it or cannot be read";
+            plan.warnings.push(warning.into());
         }
         if is_release_gone && profile.context.is_none() && !self.files.is_empty() {
             let warning = "the release is not in this cluster, and the profile names no context; \
@@ -168,13 +169,15 @@ impl<'a> Remains<'a> {
             .effects(files.iter().map(|file| format!("- {}", file.display())).collect());
         plan.steps.push(step.action(LocalChange::DeleteFiles(files)).done("files deleted"));
 
-        // The Lease ends with the namespace.
-        let title = format!("namespace {}", target.namespace);
-        plan.steps.push(
-            Step::destroys(&title, "if nothing else is in it")
-                .action(DeleteEmptyNamespace)
-                .done(format!("{title} is being deleted")),
-        );
+        // The Lease ends with the namespace, and cannot be created without it.
+        if is_namespace_missing(context, target)? {
+            plan.lease = None;
+        } else {
+            let title = format!("namespace {}", target.namespace);
+            let step = Step::destroys(&title, "if nothing else is in it");
+            plan.steps
+                .push(step.action(DeleteEmptyNamespace).done(format!("{title} is being deleted")));
+        }
 
         plan.summary = "delete the release and all that belongs to it".into();
         plan.next_steps = vec!["purged.".into()];
@@ -183,9 +186,16 @@ impl<'a> Remains<'a> {
     }
 }
 
-fn is_a_base(path: &Path) -> bool {
+fn may_be_a_base(path: &Path) -> bool {
     let others = profile::beside(path);
-    others.iter().any(|other| Layers::of(other).is_ok_and(|layers| layers.has_base(path)))
+    others.iter().any(|other| Layers::of(other).map_or(true, |layers| layers.has_base(path)))
+}
+
+/// A namespace that the user may not read counts as present.
+fn is_namespace_missing(context: &Context, target: &Target) -> Result<bool> {
+    let get = kubectl::get(target, &[format!("namespace/{}", target.namespace)]);
+    let reply = context.tools.run(&get, &SecretStore::default())?;
+    Ok(reply.success() && kubectl::items(&reply).is_empty())
 }
 
 #[derive(Debug)]
