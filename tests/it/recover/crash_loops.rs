@@ -30,6 +30,13 @@ pub fn one_fails() -> World {
     world
 }
 
+/// Lets `prodmq-2` fail like `prodmq-1` in `one_fails`.
+fn fail_second_broker(world: &World) {
+    let crashed = fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
+    world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
+    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
+}
+
 fn locked() -> World {
     let world = one_fails();
     let text = probe("prodmq-1", &PODS, &[], "")
@@ -149,9 +156,7 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
 fn the_last_resort_for_two_brokers_is_a_rebuild() {
     let (world, note) = tried_together();
     world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
-    let crashed = fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap();
-    world.write("cluster/pod.prodmq-2", &crashed.replace("prodmq-1", "prodmq-2"));
-    world.write("cluster/probe.prodmq-2", &probe("prodmq-2", &PODS, &[], ""));
+    fail_second_broker(&world);
 
     let run = world.run(&AUTO).assert_exit(78);
     assert!(run.stderr.contains("hint: mqctl rebuild prodmq"), "{run}");
@@ -163,15 +168,21 @@ fn wakes_the_leader_of_khepri_for_a_stopped_member() {
         let run = world.run(&AUTO).assert_exit(0);
         run.plan_changes().iter().any(|call| call.to_string().contains("write_to_khepri"))
     };
+    let on_khepri = |world: World, running: &[&str]| {
+        for pod in running {
+            let runs = RUNS.replace(r#""khepri":false"#, r#""khepri":true"#);
+            world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], &runs));
+        }
+        PODS.iter().for_each(|pod| khepri(&world, pod));
+        world
+    };
+
+    assert!(wakes_leader(&on_khepri(one_fails(), &["prodmq-0", "prodmq-2"])));
     assert!(!wakes_leader(&one_fails()), "Mnesia has no leader");
 
-    let world = one_fails();
-    for pod in ["prodmq-0", "prodmq-2"] {
-        let runs = RUNS.replace(r#""khepri":false"#, r#""khepri":true"#);
-        world.write(&format!("cluster/probe.{pod}"), &probe(pod, &PODS, &[], &runs));
-    }
-    PODS.iter().for_each(|pod| khepri(&world, pod));
-    assert!(wakes_leader(&world));
+    let minority = one_fails();
+    fail_second_broker(&minority);
+    assert!(!wakes_leader(&on_khepri(minority, &["prodmq-0"])), "a minority has no leader");
 }
 
 /// The old volume was deleted, and the broker cannot join with the data on the new one.
