@@ -1,8 +1,6 @@
 //! The main use case: install, publish, delete, and install again on another computer. All messages
 //! exist. Then purge.
 
-use std::time::Duration;
-
 use serde_json::json;
 
 use crate::harness::amqp::{Broker, Kind, messages};
@@ -43,7 +41,6 @@ fn journey(world: &World) {
 
     world.purge();
     assert_nothing_is_kept(world);
-    delete_everything(world);
 }
 
 /// Definitions as RabbitMQ exports them. They contain the user of the profile with another
@@ -150,23 +147,6 @@ fn assert_data_alone_is_kept(world: &World) {
         "{}",
         status.summary()
     );
-}
-
-/// The second run is that of a person who has deleted the namespace by hand.
-fn delete_everything(world: &World) {
-    let everything = ["delete", NAME, "--purge", "--everything", "--confirm", NAME];
-    let profile = world.work().join("profiles/mq.yaml");
-    let text = std::fs::read(&profile).expect("the profile");
-
-    let first = world.mqctl(&everything).expect(0);
-    assert!(first.stderr.contains("is being deleted"), "{}", first.summary());
-    assert!(!profile.exists() && !world.secrets_file().exists(), "{}", first.summary());
-    let limit = Duration::from_secs(120);
-    world.namespace.until("the namespace is gone", limit, |namespace| !namespace.exists());
-
-    std::fs::write(&profile, text).expect("the profile");
-    world.mqctl(&everything).expect(0);
-    assert!(!profile.exists() && !world.namespace.exists(), "without a namespace");
 }
 
 fn assert_nothing_is_kept(world: &World) {

@@ -95,6 +95,10 @@ fn delete_everything(world: &World) {
     assert_eq!(run(world, "ls profiles; find ~/.local -type f"), "_base.yaml\n");
 
     world.namespace.kubectl(&["delete", "configmap", "shop"]);
-    run(world, &format!("cp profiles/_base.yaml profiles/mq.yaml && {hint}"));
+    let once_more = format!("cp profiles/_base.yaml profiles/mq.yaml && {hint}");
+    run(world, &once_more);
     world.namespace.until("the namespace is gone", BOOT, |namespace| !namespace.exists());
+
+    run(world, &once_more);
+    assert_eq!(run(world, "ls profiles"), "_base.yaml\n", "without a namespace");
 }
