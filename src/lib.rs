@@ -4,8 +4,9 @@
 //! change at any time. A command runs in this order: parse → load → observe → plan (pure) → show →
 //! consent → execute → report.
 //!
-//! A module imports only from the layers below it: `app`, `commands`, `engine`, `release`,
-//! `context`, `profile`, `chart`, `rabbitmq`, `helm`, `kube`, `system`, `ui`, `error`, `text`.
+//! A module imports only from the layers below it: `app`, `commands`, `operations`, `engine`,
+//! `release`, `context`, `profile`, `chart`, `rabbitmq`, `helm`, `kube`, `system`, `ui`, `error`,
+//! `text`.
 
 use crate::context::Context;
 use crate::engine::outdated::plan_again_if_outdated;
@@ -19,6 +20,7 @@ pub mod engine;
 pub mod error;
 pub mod helm;
 pub mod kube;
+mod operations;
 pub mod profile;
 pub mod rabbitmq;
 pub mod release;

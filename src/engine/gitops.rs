@@ -17,7 +17,8 @@ pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) 
     let mut leaves_running = false;
     for action in steps.iter().flat_map(|step| &step.actions) {
         let effect = effect_of(action);
-        if matches!(effect, Effect::ChangesStatefulSet | Effect::StopsLastBroker) {
+        let uninstalls = matches!(effect, Effect::Uninstalls { .. });
+        if uninstalls || matches!(effect, Effect::ChangesStatefulSet | Effect::StopsLastBroker) {
             changes_set = true;
             leaves_running = *effect == Effect::ChangesStatefulSet;
         }
@@ -28,6 +29,7 @@ pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) 
         SyncState::Active if changes_set => {
             let step = Step::changes(format!("suspend {sync}"), "it would undo the next steps")
                 .id(ADDED_STEP)
+                .effects(vec![format!("suspends {sync}, which would undo the changes")])
                 .run(sync.set_suspended(target, true))
                 .done(format!("{sync} suspended"));
             steps.insert(0, step);

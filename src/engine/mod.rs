@@ -1,10 +1,12 @@
 //! Plans, and how they run. A plan is a list of steps that mqctl can print, count, refuse and
 //! compare in a test. Planning is pure: `session` shows a plan, asks for consent and executes it.
 
+use std::mem::take;
 use std::time::Duration;
 
 use crate::chart::ResourceNames;
 use crate::helm::manifest_diff::ObjectChange;
+use crate::kube::gitops::GitSync;
 use crate::kube::op::Op;
 use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
@@ -14,6 +16,7 @@ use crate::text::Text;
 use crate::ui::page::Page;
 
 pub use crate::release::health::ExpectedHealth;
+pub(crate) use guard::Guard;
 pub use lease::{AdditionalLease, LeaseRequest};
 pub use local::LocalChange;
 pub use notes::{Overview, PlanNotes};
@@ -24,6 +27,7 @@ mod consent;
 pub(crate) mod create_secret;
 pub(crate) mod execution;
 mod gitops;
+mod guard;
 pub(crate) mod health;
 mod hooks;
 pub(crate) mod lease;
@@ -52,6 +56,8 @@ pub struct Plan {
     pub warnings: Vec<Text>,
     /// Says that Argo CD or Flux may undo the steps.
     pub sync_warning: Option<Text>,
+    /// The programs that would undo the steps unless they are suspended.
+    pub(crate) controllers: Controllers,
     /// Explanations, drift and lint warnings, which are printed below the steps.
     pub notes: PlanNotes,
     /// The objects of the release that the plan creates, changes or removes.
@@ -71,9 +77,16 @@ pub struct Plan {
     pub operation: Option<OperationKind>,
 }
 
+/// The programs that keep a release in the state that they know, as they were before the plan.
+#[derive(Clone, Debug)]
+pub(crate) struct Controllers {
+    operator: Option<operator::OperatorState>,
+    git_sync: Option<GitSync>,
+}
+
 impl Plan {
-    /// A plan with these steps, and those that they need if an operator runs the release. Each
-    /// planner adds its own texts and warnings.
+    /// A plan with these steps, and those that suspend and resume the controllers of the release.
+    /// Each planner adds its own texts and warnings.
     pub(crate) fn new(
         command: &'static str,
         release: &Release,
@@ -81,17 +94,19 @@ impl Plan {
         steps: Vec<Step>,
     ) -> Self {
         let Release { profile, target, names } = release;
-        let mut steps = operator::add_steps(release, state, steps);
-        let sync = state.git_sync.as_ref();
-        let sync_warning = sync.and_then(|sync| gitops::add_steps(sync, target, &mut steps));
+        let controllers = Controllers {
+            operator: operator::OperatorState::of(release, state),
+            git_sync: state.git_sync.clone(),
+        };
 
-        Self {
+        let mut plan = Self {
             command,
             target: target.clone(),
             names: names.clone(),
             summary: String::new(),
             steps,
-            sync_warning,
+            sync_warning: None,
+            controllers,
             warnings: Vec::new(),
             notes: PlanNotes::default(),
             changes: Vec::new(),
@@ -101,6 +116,19 @@ impl Plan {
             protected: profile.protected || state.secret_annotations.is_protected,
             lease: Some(LeaseRequest::on(profile, state)),
             operation: None,
+        };
+        plan.suspend_controllers();
+        plan
+    }
+
+    /// Surrounds the steps with those for the operator, Argo CD and Flux, and replaces any that an
+    /// earlier call has added.
+    fn suspend_controllers(&mut self) {
+        if let Some(state) = &self.controllers.operator {
+            self.steps = operator::add_steps(&self.target, state, take(&mut self.steps));
+        }
+        if let Some(sync) = &self.controllers.git_sync {
+            self.sync_warning = gitops::add_steps(sync, &self.target, &mut self.steps);
         }
     }
 
@@ -139,7 +167,11 @@ impl Plan {
     /// plan.
     pub(crate) fn all_warnings(&self) -> Vec<Text> {
         let mut warnings = self.warnings.clone();
-        warnings.extend(self.sync_warning.clone());
+        for warning in self.steps.iter().flat_map(|step| &step.warnings).chain(&self.sync_warning) {
+            if !warnings.contains(warning) {
+                warnings.push(warning.clone());
+            }
+        }
         if self.protected && self.impact() == Impact::Destructive {
             let remark = format!(
                 "`{}` is protected: this plan runs only if you type its name at a terminal",
@@ -156,7 +188,7 @@ impl Plan {
     }
 
     /// The name for hints. A plan without a Lease does not record it, and uses that of the release.
-    fn profile_name(&self) -> &str {
+    pub(crate) fn profile_name(&self) -> &str {
         self.lease.as_ref().map_or(&self.target.release, |request| &request.profile)
     }
 

@@ -30,22 +30,42 @@ const ADDED_STEP: StepId = StepId("for the operator");
 /// up to 15 seconds for its Lease.
 const RECONCILE_LIMIT: Duration = Duration::from_secs(120);
 
-/// Adds the steps for the operator. A planner that joins the steps of several plans calls this
-/// again.
-pub(crate) fn add_steps(release: &Release, state: &ClusterState, steps: Vec<Step>) -> Vec<Step> {
-    let Release { target, names, .. } = release;
-    if !target.has_operator {
-        return steps;
-    }
+/// The RabbitmqCluster and the volume claims before a plan.
+#[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
+pub(super) struct OperatorState {
+    exists: bool,
+    is_paused: bool,
+    has_owned_claims: bool,
+    lacks_claims: bool,
+    is_taken_over: bool,
+}
 
+impl OperatorState {
+    /// `None` if no operator runs the release.
+    pub(super) fn of(release: &Release, state: &ClusterState) -> Option<Self> {
+        let exists = |name: &String| state.claims.iter().any(|claim| claim.metadata.name == *name);
+
+        release.target.has_operator.then(|| Self {
+            exists: state.has_rabbitmq_cluster(),
+            is_paused: state.is_operator_paused(),
+            has_owned_claims: !state.owned_claims().is_empty(),
+            lacks_claims: !release.names.claims.iter().all(exists),
+            is_taken_over: release.profile.unmanaged().is_none(),
+        })
+    }
+}
+
+/// Adds the steps for the operator, and replaces those of an earlier call.
+pub(super) fn add_steps(target: &Target, before: &OperatorState, steps: Vec<Step>) -> Vec<Step> {
     let mut plan = OperatorSteps {
         target,
         steps: Vec::new(),
-        exists: state.has_rabbitmq_cluster(),
-        is_paused: state.is_operator_paused(),
+        exists: before.exists,
+        is_paused: before.is_paused,
         must_resume: false,
-        may_disown: release.profile.unmanaged().is_none(),
-        has_owned_claims: !state.owned_claims().is_empty(),
+        may_disown: before.is_taken_over,
+        has_owned_claims: before.has_owned_claims,
     };
 
     // Helm may replace the RabbitmqCluster, or fail before a later step.
@@ -54,8 +74,7 @@ pub(crate) fn add_steps(release: &Release, state: &ClusterState, steps: Vec<Step
     }
 
     // The RabbitmqCluster will own the claims that do not exist yet.
-    let exists = |name: &String| state.claims.iter().any(|claim| claim.metadata.name == *name);
-    plan.has_owned_claims |= !names.claims.iter().all(exists);
+    plan.has_owned_claims |= before.lacks_claims;
 
     for step in steps.into_iter().filter(|step| !step.is(ADDED_STEP)) {
         plan.add(step);
@@ -173,12 +192,13 @@ impl OperatorSteps<'_> {
 
 /// The wait until the operator has let the RabbitmqCluster go, and its StatefulSet is gone. Helm
 /// does not wait.
+#[expect(clippy::disallowed_methods, reason = "Helm has already deleted both objects")]
 fn wait_until_uninstalled(target: &Target) -> Op {
     let objects = [
         Kind::RabbitmqCluster.named(&target.release),
         Kind::StatefulSet.named(&target.stateful_set),
     ];
-    kubectl::delete(target, &objects)
+    kubectl::delete_any(target, &objects)
 }
 
 pub(super) fn effect_of(action: &Action) -> &Effect {

@@ -8,7 +8,7 @@ use super::consent::{Consent, require_consent};
 use super::execution::Execution;
 use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, Finding};
-use super::{Impact, Plan, hooks, outdated, run};
+use super::{Impact, Plan, guard, hooks, outdated, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
@@ -36,7 +36,7 @@ impl Context {
         secrets: &mut SecretStore,
         plan_again: Option<&dyn Fn() -> Result<Plan>>,
     ) -> Result<ExitCode> {
-        let plan = &hooks::add_to(self, plan, secrets)?;
+        let plan = &self.complete(plan, secrets)?;
         lease::warn_of_unfinished(self, plan);
         if self.globals.dry_run || plan.steps.is_empty() {
             self.print_plan(plan);
@@ -51,8 +51,8 @@ impl Context {
         if consent == Consent::Prompted
             && let Some(plan_again) = plan_again
         {
-            let with_hooks = || hooks::add_to(self, &plan_again()?, secrets);
-            outdated::require_same_effects(self, plan, &with_hooks)?;
+            let completed = || self.complete(&plan_again()?, secrets);
+            outdated::require_same_effects(self, plan, &completed)?;
         }
 
         let report = self.execute(plan, secrets, self.operation.as_ref())?;
@@ -74,7 +74,7 @@ impl Context {
             return Ok(ExitCode::Success);
         }
 
-        let plan = &hooks::add_to(self, plan, secrets)?;
+        let plan = &self.complete(plan, secrets)?;
         if plan.impact() > Impact::Additive {
             self.announce(plan);
         }
@@ -142,6 +142,23 @@ impl Context {
         require_consent(self, plan)?;
         self.stop_if_interrupted()?;
         Ok(true)
+    }
+
+    /// Returns the plan with everything that its steps imply, so that no planner has to think of it.
+    ///
+    /// # Errors
+    /// A guard refuses the plan.
+    pub(crate) fn check_plan(&self, plan: &Plan) -> Result<Plan> {
+        // The planner may have added steps since it created the plan.
+        let mut plan = plan.clone();
+        plan.suspend_controllers();
+
+        guard::check_all(self, &mut plan)?;
+        Ok(plan)
+    }
+
+    fn complete(&self, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
+        hooks::add_to(self, &self.check_plan(plan)?, secrets)
     }
 
     /// Whether the user can confirm a plan: at a terminal, or by a flag.

@@ -9,6 +9,7 @@ use anyhow::Result;
 use strum::IntoStaticStr;
 
 use super::execution::Execution;
+use super::guard::Guard;
 use super::local::LocalChange;
 use crate::chart::ResourceNames;
 use crate::helm::hooks::Hook;
@@ -30,6 +31,10 @@ pub struct Step {
     pub notes: Vec<Text>,
     /// Effects on clients and permissions. Unlike the notes, pipelines and JSON show them too.
     pub effects: Vec<String>,
+    /// Risks that the plan prints right before the prompt.
+    pub(crate) warnings: Vec<Text>,
+    /// Checks that must pass before the plan is shown.
+    pub(crate) guards: Vec<Arc<dyn Guard>>,
     /// The Helm hooks that the step runs.
     pub hooks: Vec<Hook>,
     /// The differences that are printed below all steps, also in a pipeline.
@@ -48,6 +53,8 @@ impl Step {
             actions: Vec::new(),
             notes: Vec::new(),
             effects: Vec::new(),
+            warnings: Vec::new(),
+            guards: Vec::new(),
             hooks: Vec::new(),
             diff: None,
         }

@@ -5,7 +5,11 @@
 
 use serde_json::{Map, Value, json};
 
+use super::kubectl;
 use super::kubectl::VOLUME_READER_LABEL;
+use super::objects::Kind;
+use super::op::Op;
+use super::target::Target;
 
 pub(crate) const CONTAINER: &str = "reader";
 
@@ -205,4 +209,11 @@ fn sets_user(context: &Value) -> bool {
 fn value_or(value: &Value, otherwise: Value) -> Value {
     let is_empty = value.is_null() || value.as_object().is_some_and(Map::is_empty);
     if is_empty { otherwise } else { value.clone() }
+}
+
+/// Deletes helper pods, and waits until they are gone.
+#[expect(clippy::disallowed_methods, reason = "helper pods run no broker of the release")]
+pub(crate) fn delete(target: &Target, helpers: &[impl AsRef<str>]) -> Op {
+    let pods: Vec<_> = helpers.iter().map(|helper| Kind::Pod.named(helper.as_ref())).collect();
+    kubectl::delete_any(target, &pods)
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::annotations::{BOOTED_TAG, MIGRATION, Migration};
 use super::objects::{Kind, ObjectName};
-use super::op::{Effect, Needs, Op};
+use super::op::{Effect, Op};
 use super::stop_note::{STOPPED, StopNote};
 use super::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec, Program, StdinPart};
@@ -233,13 +233,6 @@ pub fn dry_run_replace(target: &Target, objects: &str) -> CommandSpec {
 
 // Changing fields
 
-pub fn scale(target: &Target, replicas: u32) -> Op {
-    let args = ["scale", "statefulset", &target.stateful_set, "--replicas", &replicas.to_string()];
-    let needs = Needs::Permissions(vec![("patch", "apps", "statefulsets/scale")]);
-    let effect = if replicas == 0 { Effect::StopsLastBroker } else { Effect::ChangesStatefulSet };
-    Op::new(call(target, &args), needs, effect)
-}
-
 /// Replaces all ports of a Service. Ports that stay keep their node ports.
 pub fn set_ports(target: &Target, service: &str, ports: &Value) -> Op {
     patch_service(target, service, &json!({"spec": {"ports": ports}}))
@@ -333,37 +326,25 @@ pub fn remove_annotation(target: &Target, secret: &str, key: &str) -> Op {
 
 // Deleting objects
 
-/// Deletes objects and waits until they are gone. Missing objects are no error.
+/// Deletes objects and waits until they are gone. Missing objects are ignored.
+///
+/// # Panics
+/// An object is a pod or a StatefulSet. Only the operations may delete those.
+#[expect(clippy::disallowed_methods, reason = "no broker is among the objects")]
 pub fn delete(target: &Target, objects: &[ObjectName]) -> Op {
+    let runs_brokers = |object: &ObjectName| matches!(object.kind, Kind::Pod | Kind::StatefulSet);
+    assert!(!objects.iter().any(runs_brokers), "only an operation may delete brokers");
+    delete_any(target, objects)
+}
+
+/// Like [`delete`], without its check.
+pub(crate) fn delete_any(target: &Target, objects: &[ObjectName]) -> Op {
     let names: Vec<String> = objects.iter().map(ToString::to_string).collect();
     let kinds: Vec<Kind> = objects.iter().map(|object| object.kind).collect();
 
     let mut args = vec!["delete", "--ignore-not-found", "--wait=true", "--timeout", "2m"];
     args.extend(names.iter().map(String::as_str));
     Op::on_objects(call(target, &args), &["delete"], &kinds).with_timeout(Duration::from_secs(150))
-}
-
-/// Starts to delete a pod with its own grace period, and does not wait until it is gone.
-pub fn begin_delete(target: &Target, pod: &str) -> Op {
-    delete_pods(target, &[pod], &["--wait=false"])
-}
-
-/// Deletes pods, and waits up to 10 minutes until they are gone.
-pub(super) fn delete_pods_and_wait(
-    target: &Target,
-    pods: &[impl AsRef<str>],
-    flags: &[&str],
-) -> Op {
-    delete_pods(target, pods, &[flags, &["--wait=true", "--timeout", "10m"]].concat())
-        .with_timeout(Duration::from_secs(620))
-}
-
-pub(super) fn delete_pods(target: &Target, pods: &[impl AsRef<str>], flags: &[&str]) -> Op {
-    let names: Vec<String> = pods.iter().map(|pod| format!("pod/{}", pod.as_ref())).collect();
-
-    let mut args = [&["delete", "--ignore-not-found"], flags].concat();
-    args.extend(names.iter().map(String::as_str));
-    Op::on_objects(call(target, &args), &["delete"], &[Kind::Pod])
 }
 
 // Programs and ports in pods
@@ -531,7 +512,7 @@ pub(crate) mod tests {
     #[test]
     fn names_a_command_by_its_subcommand() {
         let target = Target { namespace: "get".to_owned(), ..Target::default() };
-        assert_eq!(scale(&target, 1).command().name(), "kubectl scale");
+        assert_eq!(list_all(&target, "pods").name(), "kubectl get");
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::operation_record::{OPERATION, OperationKind};
 use super::target::Target;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::system::machine::ProcessIdentity;
+use crate::system::machine::{self, ProcessIdentity};
 use crate::system::process::{CommandSpec, StdinPart};
 use crate::text::mqctl;
 
@@ -109,6 +109,12 @@ impl fmt::Display for Lease {
 }
 
 impl Lease {
+    /// Whether the process that acquired the Lease is known to be done with it. This process leaves
+    /// its own Lease behind if it plans again after it has taken over that of a dead one.
+    pub(crate) fn has_no_holder(&self) -> bool {
+        machine::has_exited(&self.process) || machine::is_current(&self.process)
+    }
+
     /// Returns a Lease that is to be created now.
     pub fn new(holder: String, process: ProcessIdentity, now: String) -> Self {
         Self {

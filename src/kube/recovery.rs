@@ -1,5 +1,5 @@
-//! Kubectl commands of a recovery. They hold pods back, recreate the StatefulSet while its pods
-//! keep running, and let brokers start that wait for others.
+//! Kubectl commands of a recovery. They record its progress, hold pods back, and let
+//! brokers start that wait for others.
 
 use serde_json::{Value, json};
 
@@ -9,9 +9,6 @@ use super::objects::Kind;
 use super::op::{Effect, Op};
 use super::target::{INSTANCE, Target};
 use crate::system::process::StdinPart;
-
-/// For brokers that would use up the whole grace period of their pods.
-const SHORT_GRACE: [&str; 2] = ["--grace-period", "10"];
 
 /// Applies an object with a field manager for recoveries. The ConfigMap of the evidence contains
 /// data of several field managers, and each of them changes only its own.
@@ -52,12 +49,6 @@ pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Va
 /// minute.
 pub fn open_start_gate(target: &Target, pod: &str) -> Op {
     Op::in_pod(call(target, &["exec", pod, "--container", "start-gate", "--", "touch", "/tmp/go"]))
-}
-
-/// Deletes the StatefulSet, but keeps its pods running.
-pub fn delete_statefulset_keep_pods(target: &Target, set: &str) -> Op {
-    let args = ["delete", "statefulset", set, "--cascade=orphan", "--ignore-not-found"];
-    Op::on_objects(call(target, &args), &["delete"], &[Kind::StatefulSet])
 }
 
 /// Records on the StatefulSet that a recovery is in progress, or removes that record if `strategy`
@@ -138,25 +129,6 @@ pub fn delete_claim(target: &Target, claim: &str) -> Op {
     let args = ["delete", "persistentvolumeclaim", claim, "--ignore-not-found", "--wait=false"];
     Op::on_objects(call(target, &args), &["delete"], &[Kind::PersistentVolumeClaim])
         .with_effect(Effect::RecreatesClaim)
-}
-
-/// Deletes pods with a short grace period, because their brokers would use up the whole one. Scale
-/// the StatefulSet down first, or it recreates the pods.
-pub fn delete_pods_with_short_grace(target: &Target, pods: &[String]) -> Op {
-    kubectl::delete_pods(target, pods, &[&SHORT_GRACE[..], &["--wait=false"]].concat())
-}
-
-/// Deletes pods whose brokers serve no clients, and waits until they are gone. The grace period is
-/// short: a container that has just started does not react to SIGTERM, and would use up the whole
-/// one. If the StatefulSet controller has already begun to delete a pod, the pod's own grace period
-/// counts.
-pub fn delete_pods_and_wait(target: &Target, pods: &[String]) -> Op {
-    kubectl::delete_pods_and_wait(target, pods, &SHORT_GRACE)
-}
-
-/// Deletes pods without waiting for their kubelet. Their containers may go on running.
-pub fn delete_pods_by_force(target: &Target, pods: &[String]) -> Op {
-    kubectl::delete_pods_and_wait(target, pods, &["--force", "--grace-period", "0"])
 }
 
 /// Keeps a `PersistentVolume` when its claim is deleted. That needs a permission in the whole

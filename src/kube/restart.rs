@@ -1,6 +1,6 @@
-//! Kubectl commands that restart pods, and update the files that pods mount from Secrets.
+//! Kubectl commands that record a restart, and update the files that pods mount from Secrets.
 
-use super::kubectl::{annotate_pods, annotate_stateful_set, call, delete_pods_and_wait};
+use super::kubectl::{annotate_pods, annotate_stateful_set};
 use super::op::Op;
 use super::target::Target;
 
@@ -16,12 +16,6 @@ pub fn note(target: &Target, note: Option<&str>) -> Op {
     annotate_stateful_set(target, RESTARTING, note)
 }
 
-/// Deletes a pod, so that its StatefulSet recreates it, and waits up to its whole grace period
-/// until it is gone.
-pub fn restart_pod(target: &Target, pod: &str) -> Op {
-    delete_pods_and_wait(target, &[pod], &[])
-}
-
 /// Changes an annotation of the pods, so that the kubelets update the files from Secrets
 /// immediately.
 pub fn refresh_secret_mounts(target: &Target) -> Op {
@@ -31,10 +25,4 @@ pub fn refresh_secret_mounts(target: &Target) -> Op {
 /// Removes the annotation again. This change makes the kubelets update the files once more.
 pub fn untouch_pods(target: &Target) -> Op {
     annotate_pods(target, &[&format!("{TOUCHED}-")])
-}
-
-/// Checks whether the API server would delete the StatefulSet. It changes nothing.
-pub fn dry_run_delete_stateful_set(target: &Target) -> Op {
-    let args = ["delete", "--dry-run=server", "statefulset", &target.stateful_set];
-    Op::unchecked(call(target, &args))
 }

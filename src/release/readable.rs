@@ -5,7 +5,7 @@ use anyhow::Result;
 
 use super::observe::StateQuery;
 use super::ownership;
-use super::state::ClusterState;
+use super::state::{ClusterState, Existence};
 use super::verdict::FailedRead;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -41,7 +41,10 @@ impl StateQuery<'_> {
             timed_out: get.timed_out,
         };
 
-        let state = self.parse_objects(&readable)?;
+        let mut state = self.parse_objects(&readable, &[])?;
+        if refused.iter().any(|line| line.contains("configmaps \"")) {
+            state.evidence = Existence::Unknown;
+        }
         if kubectl::items(get).is_empty() && others.iter().any(CommandOutput::success) {
             return Err(empty_answer().into());
         }
@@ -59,7 +62,7 @@ impl ClusterState {
     /// one.
     pub(crate) fn lost_release(&self, target: &Target) -> Option<FailedRead> {
         let owner = ownership::release_of(&self.stateful_set.as_ref()?.manifest)?;
-        if self.release.is_some() || owner != target.release {
+        if self.release.is_present() || owner != target.release {
             return None;
         }
 

@@ -34,6 +34,7 @@ mod errors;
 mod execute;
 mod expose;
 mod harness;
+mod hazards;
 mod init;
 mod install;
 mod lifecycle;

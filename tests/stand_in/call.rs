@@ -138,6 +138,7 @@ impl Call {
             None => {
                 READING_VERBS.contains(&self.verb())
                     || self.is_probe()
+                    || self.fits("* exec * -- true")
                     || self.is_access_review()
                     || self.is_dry_run()
             }

@@ -26,11 +26,11 @@ mod list;
 mod manifest;
 pub(crate) mod move_volumes;
 pub(crate) mod offer;
-mod offline;
 mod repository;
 mod restore;
 pub(crate) mod schedule;
 mod verify;
+mod volumes;
 
 /// Back up and restore the brokers with their messages
 ///

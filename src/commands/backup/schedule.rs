@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::offline::{self, LONGEST_COPY, Offline};
+use super::volumes::{LONGEST_COPY, Volumes};
 use crate::engine::Step;
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
@@ -21,10 +21,10 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
     let Some(schedule) = &profile.backup.schedule else { return delete(release, state) };
 
     let rendered = with_stateful_sets(rendered).into_iter().find(|it| it["kind"] == "StatefulSet");
-    let set = &rendered.or_else(|| offline::stateful_set(state)).unwrap_or_default();
-    let offline = Offline { release, state, set };
+    let set = &rendered.or_else(|| state.manifest()).unwrap_or_default();
+    let volumes = Volumes { release, state, set };
 
-    let mut objects = objects(&offline);
+    let mut objects = objects(&volumes);
     let digest = digest::sha256_prefix([json!(objects).to_string().as_bytes()], 12);
     if state.backup_job.as_ref().and_then(|job| job.metadata.annotation(SCHEDULE)) == Some(&digest)
     {
@@ -36,7 +36,7 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
 
     let mut permissions =
         "its service account may read mqctl's Secret and run commands in the brokers".to_owned();
-    if offline.needs_helper_pods() {
+    if volumes.needs_helper_pods() {
         permissions += ", and create and delete pods and StatefulSets in the namespace";
     }
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
@@ -62,19 +62,19 @@ pub(crate) fn delete(release: &Release, state: &ClusterState) -> Option<Step> {
     Some(step)
 }
 
-fn objects(offline: &Offline<'_>) -> [Value; 4] {
+fn objects(volumes: &Volumes<'_>) -> [Value; 4] {
     const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
-    let Release { profile, target, .. } = offline.release;
+    let Release { profile, target, .. } = volumes.release;
     let name = BackupJob::name(&target.release);
     let metadata = json!({"name": name, "labels": target.own_labels()});
 
     // A further try also starts the broker that a killed one has left stopped.
     let job =
-        json!({"backoffLimit": 1, "activeDeadlineSeconds": LONGEST_COPY, "template": pod(offline)});
+        json!({"backoffLimit": 1, "activeDeadlineSeconds": LONGEST_COPY, "template": pod(volumes)});
     [
         json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}),
-        json!({"apiVersion": RBAC, "kind": "Role", "metadata": metadata, "rules": rules(offline)}),
+        json!({"apiVersion": RBAC, "kind": "Role", "metadata": metadata, "rules": rules(volumes)}),
         json!({
             "apiVersion": RBAC,
             "kind": "RoleBinding",
@@ -99,8 +99,8 @@ fn objects(offline: &Offline<'_>) -> [Value; 4] {
     ]
 }
 
-fn rules(offline: &Offline<'_>) -> Vec<Value> {
-    let Release { target, names, .. } = offline.release;
+fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
+    let Release { target, names, .. } = volumes.release;
     let rule = |group: &str, resources: &[&str], verbs: &[&str], names: &[&String]| json!({"apiGroups": [group], "resources": resources, "verbs": verbs, "resourceNames": names});
     let pods: Vec<&String> = names.pods.iter().collect();
 
@@ -123,7 +123,7 @@ fn rules(offline: &Offline<'_>) -> Vec<Value> {
     if target.has_operator {
         rules.push(rule("rabbitmq.com", &["rabbitmqclusters"], &["get"], &[&target.release]));
     }
-    if offline.needs_helper_pods() {
+    if volumes.needs_helper_pods() {
         rules.extend([
             rule("apps", &["statefulsets"], &["create", "patch", "delete", "watch"], &[]),
             rule("", &["pods"], &["create", "patch", "delete", "watch"], &[]),
@@ -135,8 +135,8 @@ fn rules(offline: &Offline<'_>) -> Vec<Value> {
 }
 
 /// The job finds the release in the cluster, and needs neither profile nor chart.
-fn pod(offline: &Offline<'_>) -> Value {
-    let Release { profile, target, .. } = offline.release;
+fn pod(volumes: &Volumes<'_>) -> Value {
+    let Release { profile, target, .. } = volumes.release;
     let settings = &profile.backup;
 
     let release = format!("{}/{}", target.namespace, target.release);
@@ -146,10 +146,10 @@ fn pod(offline: &Offline<'_>) -> Value {
     command.extend(settings.cold.then(|| "--cold".to_owned()));
 
     let mut security = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
-    if !offline.state.assigns_users {
+    if !volumes.state.assigns_users {
         security["runAsUser"] = json!(65534);
     }
-    let pull_secrets = offline.set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
+    let pull_secrets = volumes.set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
 
     json!({
         "metadata": {"labels": {"mqctl/backup": target.release}},

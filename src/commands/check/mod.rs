@@ -14,6 +14,7 @@ use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::kube::{kubectl, permissions};
 use crate::profile::{self, Release, draft};
+use crate::release::live::Live;
 use crate::release::observe::{self, StateQuery};
 use crate::release::permissions::{
     EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE_PERMISSIONS, install_permissions,
@@ -110,8 +111,8 @@ fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str,
     }
 
     let query = StateQuery::new(release, &[]);
-    let (namespace, state) = match observe::fetch_state(&context.tools, &query) {
-        Ok(state) => (check_namespace(release, &state), state),
+    let (namespace, state) = match Live::observe(&context.tools, &query) {
+        Ok(state) => (check_namespace(release, &state), state.into_state()),
         Err(error) if error::error_code_of(&error) == Some(ErrorCode::Operator) => {
             return Ok(vec![
                 ("tools", check_tools(&options)),
@@ -162,7 +163,7 @@ fn check_namespace(release: &Release, state: &ClusterState) -> Outcome {
 
     let name = &release.target.namespace;
     match state.namespace {
-        Existence::Present => Outcome::new(Passed, format!("`{name}` exists")),
+        Existence::Present(()) => Outcome::new(Passed, format!("`{name}` exists")),
         Existence::Missing => Outcome::new(Passed, format!("the installation creates `{name}`")),
         Existence::Unknown => {
             Outcome::new(Unknown, format!("no permission to read namespace `{name}`"))
@@ -226,7 +227,7 @@ fn check_admission(context: &Context, release: &Release, state: &ClusterState) -
     }
 
     // The dry run would collide with the existing pods.
-    if state.release.is_some() || state.stateful_set.is_some() {
+    if state.release.is_present() || state.stateful_set.is_some() {
         return Ok(Outcome::new(Skipped, format!("`{}` is installed already", release.name())));
     }
 

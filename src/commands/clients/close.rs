@@ -16,7 +16,8 @@ use crate::rabbitmq::broker::Function;
 use crate::rabbitmq::traffic::{ClientId, Flow, Part, QueueSelection, Traffic, TrafficQuery};
 use crate::release::applications::{Addresses, Applications};
 use crate::release::discovery;
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
@@ -69,7 +70,8 @@ pub(crate) fn command(name: &str, addresses: &Addresses, clients: &[&ClientId]) 
 pub(super) fn run(args: &CloseArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     context.require_tools_for(&release.target)?;
-    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
+    let release = state.release().clone();
 
     let query = TrafficQuery {
         window: Duration::ZERO,

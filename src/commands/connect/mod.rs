@@ -10,15 +10,16 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::credentials::show::require_terminal;
-use super::deploy::preconditions::require_ready_pod;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::exposure::ExposedPort;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::users::ApplicationUser;
-use crate::release::observe::{StateQuery, fetch_state, require_permissions_in};
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions_in};
 use crate::release::permissions::CONNECT_PERMISSIONS;
+use crate::release::refusals::require_ready_pod;
 use crate::release::state::ClusterState;
 use crate::release::{credentials, discovery};
 use crate::system::clock::interruptible_sleep;
@@ -81,7 +82,8 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     }
 
     context.require_tools_for(&release.target)?;
-    let state = fetch_state(&context.tools, &StateQuery::new(&release, &CONNECT_PERMISSIONS))?;
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &CONNECT_PERMISSIONS))?;
+    let release = state.release().clone();
     require_permissions_in(&CONNECT_PERMISSIONS, &state, &release.target)?;
     let pod = require_ready_pod(&release.profile, &state)?;
     let endpoints = endpoint::open_all(&release, state.client_ports(), pod)?;
@@ -99,7 +101,7 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     let password = match &user {
         _ if !needs_password => None,
         Some(user) => Some(user::fetch_password(context, &release, user)?),
-        None => Some(find_password(context, &release.profile, state)?),
+        None => Some(find_password(context, &release.profile, state.into_state())?),
     };
     let login = Login {
         username: args.user.as_ref().unwrap_or(administrator),

@@ -14,7 +14,8 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release};
 use crate::release::credentials::{self, compare};
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::text::{mqctl, text};
 use crate::ui::output;
@@ -65,17 +66,17 @@ pub(crate) fn run(args: &ShowArgs, context: &Context) -> Result<ExitCode> {
     let local = credentials::local(context, profile)?;
 
     // The local secrets are shown even if the cluster cannot be read.
-    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]));
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]));
     let mut certificates = None;
     let mut comparison = None;
     if let Ok(state) = &state {
         if !args.reveal {
-            comparison = Some(comparison::fetch(context, &release, &local, state)?);
+            comparison = Some(comparison::fetch(context, state.release(), &local, state)?);
         }
         certificates = Certificates::from_state(&release, state);
         credentials::warn_if_outdated(profile, &local.secrets, state);
     }
-    let cluster = state.map(|state| state.secret);
+    let cluster = state.map(|live| live.into_state().secret);
 
     let report = CredentialsReport {
         local: &local.secrets,

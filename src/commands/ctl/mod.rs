@@ -15,7 +15,8 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::release::discovery;
-use crate::release::observe::{StateQuery, fetch_state, require_permissions_in};
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions_in};
 use crate::release::permissions::CTL_PERMISSIONS;
 use crate::release::state::{ClusterState, PodState};
 use crate::text::mqctl;
@@ -57,7 +58,8 @@ pub(crate) fn run(args: &CtlArgs, context: &Context) -> Result<ExitCode> {
     let invocation = Invocation::parse(&args.words)?;
     let release = discovery::load(context, Some(&args.name))?;
     context.require_tools_for(&release.target)?;
-    let state = fetch_state(&context.tools, &StateQuery::new(&release, &CTL_PERMISSIONS))?;
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &CTL_PERMISSIONS))?;
+    let release = state.release().clone();
     require_permissions_in(&CTL_PERMISSIONS, &state, &release.target)?;
 
     let pod = match &args.broker {

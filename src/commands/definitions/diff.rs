@@ -7,7 +7,6 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::backup;
-use crate::commands::deploy::preconditions::require_ready_pod;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -15,7 +14,9 @@ use crate::profile::definitions::changes::{self, Change, ChangeKind};
 use crate::profile::definitions::content::read_document;
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile};
 use crate::release::discovery;
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
+use crate::release::refusals::require_ready_pod;
 use crate::text::{mqctl, shell};
 use crate::ui::output;
 use crate::ui::page::Page;
@@ -94,7 +95,7 @@ fn compare_brokers(args: &DiffArgs, context: &Context) -> Result<Comparison> {
     let desired = DefinitionsFile::new(file.clone(), &release.profile).read()?;
 
     context.require_tools_for(&release.target)?;
-    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
     let pod = require_ready_pod(&release.profile, &state)?;
     let exported = backup::fetch(context, &release.target, &pod.name)?;
 

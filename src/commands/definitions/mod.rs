@@ -7,7 +7,6 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::deploy::preconditions::require_ready_pod;
 use crate::context::Context;
 use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
@@ -21,8 +20,10 @@ use crate::profile::definitions::{
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
 use crate::release::discovery;
-use crate::release::observe::{StateQuery, fetch_state, require_permissions};
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions};
 use crate::release::permissions::IMPORT_PERMISSIONS;
+use crate::release::refusals::require_ready_pod;
 use crate::release::state::{ClusterState, Unfinished};
 use crate::system::secret::SecretStore;
 use crate::system::units::named;
@@ -136,7 +137,7 @@ fn export(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     require_replaceable(&file, profile)?;
 
     context.require_tools_for(&release.target)?;
-    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
     // The new cluster of a rebuild may lack its definitions, and must not replace the last backup.
     if args.file.is_none() && state.rebuild().is_some() {
         let release = profile.release.as_str();
@@ -289,6 +290,7 @@ fn prepare_import(
     context.require_tools_for(&release.target)?;
     let timeout = context.timeout_or(profile.timeouts.boot);
     let (state, pod, exported) = fetch_when_ready(context, release, timeout)?;
+    let release = state.release();
     let diff = pending::compare(context, target, &pod, &checked.content, &exported)?;
 
     let pruning = match on_surplus {
@@ -353,9 +355,9 @@ fn fetch_when_ready(
     context: &Context,
     release: &Release,
     timeout: Duration,
-) -> Result<(ClusterState, String, DefinitionsDocument)> {
+) -> Result<(Live, String, DefinitionsDocument)> {
     let query = StateQuery::new(release, &IMPORT_PERMISSIONS);
-    let state = lease::fetch_when_free(context, &query, fetch_state)?;
+    let state = lease::observe_when_free(context, &query)?;
     require_permissions(&state, &release.target)?;
 
     let limit =
@@ -364,7 +366,7 @@ fn fetch_when_ready(
     tasks::retry(context, limit, &|message| output::print_status(message), &mut || {
         let state = match first_state.take() {
             Some(state) => state,
-            None => lease::fetch_when_free(context, &query, fetch_state)?,
+            None => lease::observe_when_free(context, &query)?,
         };
         let pod = require_ready_pod(&release.profile, &state)?.name.clone();
         let exported = backup::fetch(context, &release.target, &pod)?;

@@ -5,7 +5,6 @@ use anyhow::{Result, anyhow};
 
 use super::backup;
 use super::prune::{Pruning, Surplus};
-use crate::commands::deploy::preconditions::require_ready_pod;
 use crate::commands::deploy::release_change::ReleaseChange;
 use crate::context::Context;
 use crate::engine::Plan;
@@ -17,6 +16,7 @@ use crate::profile::definitions::{
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::queues::{self, ClusterQueues};
+use crate::release::refusals::require_ready_pod;
 use crate::system::secret::SecretStore;
 use crate::text::Text;
 
@@ -92,7 +92,7 @@ impl PendingDefinitions {
             }
             // The volumes are new, or belong to a first installation that was interrupted before
             // its boot.
-            None if !state.has_existing_data() || state.release.is_some() => {
+            None if !state.has_existing_data() || state.release.is_present() => {
                 (checked.import()?, Vec::new())
             }
             _ => (checked.import_into_unknown()?, Vec::new()),

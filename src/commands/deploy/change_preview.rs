@@ -64,7 +64,7 @@ fn fetch_next_revision(
 ) -> Result<Option<NextRevision>> {
     let ReleaseChange { release, state, .. } = *change;
     let Release { profile, target, .. } = release;
-    if change.awaits_chart() || (state.release.is_none() && !change.opt_ins.without_chart) {
+    if change.awaits_chart() || (state.release.is_missing() && !change.opt_ins.without_chart) {
         return Ok(None);
     }
 
@@ -132,7 +132,7 @@ fn compare_revisions(
 fn can_compare(change: &ReleaseChange<'_>) -> bool {
     let needed_secrets = change.release.profile.chart.plain_secrets();
 
-    change.state.release.as_ref().is_some_and(|release| !release.pending())
+    change.state.release.get().is_some_and(|release| !release.pending())
         && needed_secrets.iter().all(|kind| change.credentials.secrets.get(*kind).is_some())
 }
 
@@ -169,7 +169,7 @@ fn render_first_revision(
 ) -> Result<Vec<Value>> {
     let ReleaseChange { release, state, .. } = *change;
     let Release { profile, target, .. } = release;
-    if state.release.is_some() || change.opt_ins.without_chart {
+    if state.release.is_present() || change.opt_ins.without_chart {
         return Ok(Vec::new());
     }
 

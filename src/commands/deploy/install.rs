@@ -25,6 +25,7 @@ use crate::context::Context;
 use crate::context::globals::profile_as_file;
 use crate::engine::{Impact, Overview, Plan, lease};
 use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::operation_record::OperationKind;
 use crate::profile::definitions::{Definitions, DefinitionsFile};
@@ -33,12 +34,14 @@ use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::release::credentials::{self, ResolvedCredentials};
 use crate::release::drift::{Difference, DriftInput, exposure};
 use crate::release::lint::LintWarning;
-use crate::release::observe::{
-    self, StateQuery, fetch_recovery_note, fetch_state, require_can_change, require_permissions_for,
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_can_change, require_permissions_for};
+use crate::release::permissions::{
+    EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS,
+    install_permissions,
 };
-use crate::release::permissions::{EXPOSE_PERMISSIONS, RECREATE_PERMISSIONS, install_permissions};
 use crate::release::preview::require_accepted;
-use crate::release::state::{ClusterState, Existence};
+use crate::release::state::Existence;
 use crate::release::{chart_match, lint, users};
 use crate::system::secret::{MIN_SECRET_LENGTH, SecretStore};
 use crate::system::timestamp::Timestamp;
@@ -46,9 +49,9 @@ use crate::system::{git, sops};
 use crate::text::mqctl;
 use crate::ui::output;
 
-/// The installation of the operator or the end of an interrupted rollout, the repair of Helm's
-/// release record, the adoption of existing objects, and the move to other volumes.
-const MAX_PREREQUISITES: usize = 4;
+/// Each prerequisite removes its own cause, and only a handful exist. If more come up, one of them
+/// has had no effect.
+const MAX_PREREQUISITES: usize = 8;
 
 /// Install a release, or resume an interrupted installation
 ///
@@ -125,10 +128,12 @@ pub(super) fn run_with_prerequisites(
     prepare: impl Fn() -> Result<PreparedPlan>,
 ) -> Result<ExitCode> {
     let mut next = prepare()?;
-    for _ in 0..MAX_PREREQUISITES {
-        if !next.is_prerequisite || context.globals.dry_run {
-            break;
+    let mut finished = 0;
+    while next.is_prerequisite && !context.globals.dry_run {
+        if finished == MAX_PREREQUISITES {
+            return Err(stuck_on_prerequisite(&next.plan).into());
         }
+
         let exit_code = context.run_secondary_plan(&next.plan, &mut next.found.secrets)?;
         if exit_code != ExitCode::Success {
             if let Some(release) = &next.moving {
@@ -136,11 +141,23 @@ pub(super) fn run_with_prerequisites(
             }
             return Ok(exit_code);
         }
+
+        finished += 1;
         next = prepare()?;
     }
 
     let plan_again = || Ok(prepare()?.plan);
     context.run_renewable_plan(&next.plan, &mut next.found.secrets, Some(&plan_again))
+}
+
+fn stuck_on_prerequisite(plan: &Plan) -> Failure {
+    let message = format!(
+        "the change to `{}` was not applied, because a step before it keeps coming back: {}",
+        plan.target.release, plan.summary
+    );
+    let doctor = mqctl!["doctor", plan.profile_name()];
+    Failure::new(ErrorKind::Failed, message)
+        .hint(doctor.comment("another program may be undoing that step"))
 }
 
 /// Loads the profile, observes the release, checks the secrets, previews the change and plans it.
@@ -193,7 +210,6 @@ pub(crate) fn prepare_for(
         }
     }
 
-    observe::fetch_interrupted_upgrade(&context.tools, release, &mut state)?;
     let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
     if matches!(
         context.operation,
@@ -221,7 +237,7 @@ pub(crate) fn prepare_for(
 pub(crate) fn plan_change(
     context: &Context,
     release: &Release,
-    state: &ClusterState,
+    state: &Live,
     credentials: ResolvedCredentials,
     operation: Option<Operation>,
     opt_ins: OptIns<'_>,
@@ -255,8 +271,7 @@ pub(crate) fn plan_change(
     secret_values::require_all(&change)?;
 
     // Ask the brokers for their queues if their number changes, and for their definitions.
-    let state_with_leaving = scaling::fetch_leaving(context, &change)?;
-    let scaling = scaling::fetch_checked(context, &change, state_with_leaving.as_ref())?;
+    let scaling = scaling::fetch_checked(context, &change)?;
     let pending_definitions = PendingDefinitions::fetch(context, &change)?;
     change.import = pending_definitions.import.as_ref();
 
@@ -288,7 +303,7 @@ pub(crate) fn plan_change(
         record_profile::add_to(&mut plan, release, state);
     }
     add_network_warnings(context, &mut plan, &change, &preview.objects)?;
-    scale::add_to(&mut plan, &change, scaling.as_ref());
+    scale::add_to(&mut plan, &change, scaling.as_ref())?;
     read_back::add_to(&mut plan, &change);
 
     // Only the complete plan shows whether it needs a backup, and which permissions.
@@ -296,12 +311,18 @@ pub(crate) fn plan_change(
         export_first::unless_down(context, &mut plan, state, mqctl!["doctor", profile.name])?;
     }
     require_permissions_for(plan.ops(), state, target)?;
+
+    // Few upgrades need these permissions, so the first observation hasn't asked for them.
+    let mut further = Vec::new();
     if recreate_statefulset::recreates(&change) && !opt_ins.recreate {
-        let state = fetch_state(&context.tools, &StateQuery::new(release, &RECREATE_PERMISSIONS))?;
-        require_permissions_for(plan.ops(), &state, target)?;
+        further.extend(RECREATE_PERMISSIONS);
     }
-    if let Some(state) = &state_with_leaving {
-        require_permissions_for(plan.ops(), state, target)?;
+    if scaling.is_some() && change.removes_brokers() {
+        further.extend(STOP_PERMISSIONS);
+    }
+    if !further.is_empty() {
+        let state = Live::observe(&context.tools, &StateQuery::new(release, &further))?;
+        require_permissions_for(plan.ops(), &state, target)?;
     }
 
     if overview::is_wanted(context) {
@@ -347,7 +368,7 @@ pub(crate) fn read_to_change(
     release: &Release,
     is_plan: bool,
     opt_ins: OptIns<'_>,
-) -> Result<ClusterState> {
+) -> Result<Live> {
     let profile = &release.profile;
     let mut permissions = install_permissions(profile);
     if profile.expose.is_some() {
@@ -356,17 +377,22 @@ pub(crate) fn read_to_change(
     if opt_ins.recreate {
         permissions.extend(RECREATE_PERMISSIONS);
     }
+    if opt_ins.replaces_release {
+        permissions.extend(REBUILD_PERMISSIONS);
+    }
 
     let storage_class = profile.storage.class.as_deref();
-    let query = StateQuery { release, storage_class, permissions: &permissions };
-    let mut state = if is_plan {
-        fetch_state(&context.tools, &query)?
-    } else {
-        lease::fetch_when_free(context, &query, fetch_state)?
+    let query = StateQuery {
+        storage_class,
+        lists_leftovers: opt_ins.replaces_release,
+        ..StateQuery::new(release, &permissions)
     };
-    fetch_recovery_note(&context.tools, &query, &mut state)?;
+    let state = if is_plan {
+        Live::observe(&context.tools, &query)?
+    } else {
+        lease::observe_when_free(context, &query)?
+    };
     lease::require_allowed(context, profile, &state)?;
-    observe::fetch_former_claims(&context.tools, release, &mut state)?;
 
     require_can_change(&state, &release.target)?;
     certificate::planner::require_usable(release, &state, Timestamp(context.now().as_second()))?;
@@ -395,7 +421,7 @@ fn require_new_objects_accepted(
         // The old objects still exist and use up the quota, so the check runs in the namespace
         // `default`.
         true if target.namespace != "default" => Existence::Missing,
-        false if state.release.is_none() && state.stateful_set.is_none() => state.namespace,
+        false if state.release.is_missing() && state.stateful_set.is_none() => state.namespace,
         _ => return Ok(()),
     };
 
@@ -408,7 +434,7 @@ fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<LintWarning>
 
     // Without values, the built-in chart has no risks to report.
     let is_default_installation =
-        profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_none();
+        profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_missing();
     let risks =
         if is_default_installation { Vec::new() } else { lint::of_profile(release, objects) };
     lint::beside(risks, state, release)

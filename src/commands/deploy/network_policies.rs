@@ -45,7 +45,7 @@ pub(super) fn require_no_other(
 /// Warns if a new release gets the default policy in a namespace that may restrict access to all
 /// its pods.
 pub(super) fn warning(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Text>> {
-    let is_new = change.state.release.is_none() && change.state.namespace != Existence::Missing;
+    let is_new = change.state.release.is_missing() && change.state.namespace != Existence::Missing;
     if !is_new || !has_default_policy(&change.release.profile) {
         return Ok(None);
     }

@@ -49,7 +49,7 @@ pub(super) fn fetch(
     plan: &Plan,
 ) -> Option<Overview> {
     // The steps that repair an interrupted Helm may restart or delete pods.
-    if change.state.release.as_ref().is_some_and(HelmRelease::pending) {
+    if change.state.release.get().is_some_and(HelmRelease::pending) {
         return None;
     }
 

@@ -31,7 +31,7 @@ pub struct PlanArgs {
 }
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
-    let plan = upgrade::prepare(&args.upgrade, None, context)?.plan;
+    let plan = context.check_plan(&upgrade::prepare(&args.upgrade, None, context)?.plan)?;
 
     if context.json() {
         output::print_json(&plan.to_json());

@@ -15,16 +15,17 @@ use crate::chart::ChartRef;
 use crate::commands::expose;
 use crate::engine::health::{self, VerifyHealth};
 use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan, Step};
+use crate::error::Failure;
 use crate::helm;
 use crate::helm::HelmRelease;
 use crate::kube::annotations::DELETED_BROKERS;
-use crate::kube::target::Target;
-use crate::kube::{kubectl, recovery};
+use crate::kube::kubectl;
+use crate::operations::{roll, start};
 use crate::profile::helm::{expected_digest, overrides};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::release::drift;
-use crate::release::state::{BrokerSet, ClusterState, PodState};
+use crate::release::state::BrokerSet;
 use crate::system::units;
 use crate::text::{Style, Text, mqctl, text};
 
@@ -47,11 +48,11 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
     };
 
     // The Secrets and the Helm release.
-    let mut steps = change_release(change);
+    let mut steps = change_release(change)?;
     let runs_helm = !steps.is_empty() && !change.opt_ins.without_chart;
     let outdated_pods = reconfigure::outdated_pods(change, runs_helm);
     if !distribution::needs_shutdown(change) {
-        steps.extend(withdraw_announcement(&release.target, state));
+        steps.extend(start::withdraw_announcement(state));
     }
     let must_boot = !steps.is_empty() || !outdated_pods.is_empty() || !has_booted(change);
     steps.extend(protection::record(release, state));
@@ -66,7 +67,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
         }
         steps.push(boot(change));
     }
-    steps.extend(reconfigure::restart_pods(change, &outdated_pods));
+    steps.extend(reconfigure::restart_pods(change, &outdated_pods)?);
 
     // The content of the running brokers.
     if let Some(import) = change.import {
@@ -103,7 +104,7 @@ fn before_chart(change: &ReleaseChange<'_>) -> Plan {
 fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     let ReleaseChange { release, state, .. } = *change;
     let brokers = units::count(release.profile.replicas, "broker");
-    let revision = match &state.release {
+    let revision = match state.release.get() {
         Some(deployed) => format!("revision {}, ", deployed.revision),
         None => String::new(),
     };
@@ -135,7 +136,6 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
     let ReleaseChange { release, state, .. } = *change;
 
     let mut warnings = notes::warnings(change);
-    warnings.extend(distribution::warnings(change));
     warnings.extend(rollout::stream_warning(change));
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(masked_removal(change));
@@ -195,31 +195,30 @@ pub(crate) fn ready_line(release: &Release) -> Text {
 }
 
 /// The steps that change the release. There are none if Helm has deployed exactly this already.
-fn change_release(change: &ReleaseChange<'_>) -> Vec<Step> {
+fn change_release(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
     if change.opt_ins.without_chart {
-        return store_credentials::store(change);
+        return Ok(store_credentials::store(change));
     }
     let values = change.values();
     if is_unchanged(change, &values) {
-        return Vec::new();
+        return Ok(Vec::new());
     }
 
-    let target = &change.release.target;
     let mut steps = Vec::new();
-    steps.extend(pending_release::clear(target, change.state, change.removes_brokers()));
+    steps.extend(pending_release::clear(change.state, change.removes_brokers())?);
     steps.extend(store_credentials::store(change));
-    steps.extend(upgrade::before_helm(change));
+    steps.extend(upgrade::before_helm(change)?);
     steps.extend(replaced_secrets::keep_until_rollout(change));
     steps.extend(reconfigure::record_outdated_pods(change));
     steps.extend(recreate_statefulset::before_helm(change));
 
-    steps.push(recreate_statefulset::after_helm(change, run_helm(change, &values)));
+    steps.push(recreate_statefulset::after_helm(change, run_helm(change, &values)?));
 
     // As long as the Secret differs from the secrets file, the next run knows that Helm still needs
     // the new values.
     steps.extend(store_secret_values(change));
     steps.extend(recreate_stuck_pods(change));
-    steps
+    Ok(steps)
 }
 
 fn store_secret_values(change: &ReleaseChange<'_>) -> Option<Step> {
@@ -228,7 +227,7 @@ fn store_secret_values(change: &ReleaseChange<'_>) -> Option<Step> {
 
 /// Whether the plan might change an existing release. Only then does Helm render the next revision.
 pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
-    let Some(release) = &change.state.release else { return false };
+    let Some(release) = change.state.release.get() else { return false };
 
     (!release.pending() || release.is_interrupted_upgrade())
         && !change.opt_ins.without_chart
@@ -239,7 +238,7 @@ pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
 /// Whether nothing has to change: Helm has deployed this chart with these values, an upgrade would
 /// remove no drift, and mqctl's Secret has the credentials.
 fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
-    change.state.release.as_ref().is_some_and(HelmRelease::deployed)
+    change.state.release.get().is_some_and(HelmRelease::deployed)
         && change.state.stateful_set.is_some()
         && !change.changes_replicas()
         && change.credentials.to_generate().is_empty()
@@ -285,9 +284,9 @@ fn is_proven_healthy(change: &ReleaseChange<'_>) -> bool {
     })
 }
 
-fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
+fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure> {
     let Release { profile, target, .. } = change.release;
-    let existing = change.state.release.as_ref();
+    let existing = change.state.release.get();
     let is_upgrade = existing.is_some_and(|release| !release.status.starts_with("pending-install"));
     let (title, done) = if is_upgrade {
         ("helm upgrade", "helm release upgraded")
@@ -309,12 +308,17 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Step {
     // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set,
     // unless both numbers are equal.
     if change.changes_replicas() && !distribution::needs_shutdown(change) {
-        step = step.run(kubectl::scale(target, profile.replicas));
+        step = start::resize(change.state, step, profile.replicas)?;
+    }
+
+    // Without a preview, mqctl can't rule out that the pod template changes.
+    if change.restarts() || (change.preview().is_none() && is_upgrade) {
+        step = roll::by_controller(change.state, step);
     }
 
     let stdin = profile.values_for_stdin(values);
-    step.run(helm::upgrade_install(target, &change.chart, stdin, profile.timeouts.install))
-        .done(done)
+    let upgrade = helm::upgrade_install(target, &change.chart, stdin, profile.timeouts.install);
+    Ok(step.run(upgrade).done(done))
 }
 
 /// Lets the step write the built-in chart to the folder that Helm reads it from, if the release
@@ -395,25 +399,8 @@ fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
         return None;
     }
 
-    let step = Step::changes("recreate stuck pods", pods.join(", "))
-        .run(recovery::delete_pods_and_wait(&change.release.target, &pods))
-        .done("stuck pods recreated");
-    Some(step)
-}
-
-/// Withdraws the announcement of a full shutdown, which an interrupted stop has left on running
-/// pods.
-pub(crate) fn withdraw_announcement(target: &Target, state: &ClusterState) -> Option<Step> {
-    let mut staying = state.pods.iter().filter(|pod| pod.state != PodState::Terminating);
-    if !staying.any(|pod| pod.full_stop_announced) {
-        return None;
-    }
-
-    let step =
-        Step::changes("withdraw the shutdown notice", "an interrupted stop left it on the pods")
-            .run(kubectl::withdraw_full_stop(target))
-            .done("shutdown notice withdrawn");
-    Some(step)
+    let step = Step::changes("recreate stuck pods", pods.join(", ")).done("stuck pods recreated");
+    Some(roll::delete_stuck_pods(change.state, step, &pods))
 }
 
 /// Waits for all brokers. The step then records the image that has booted, because the volumes

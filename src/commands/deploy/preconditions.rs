@@ -1,5 +1,4 @@
-//! Checks that refuse a command before anything is changed, each with its reason. Those of
-//! installations and upgrades come first, then those that other commands share.
+//! Checks that refuse an installation or an upgrade before anything is changed.
 
 use anyhow::Result;
 
@@ -11,12 +10,12 @@ use crate::engine::ExpectedHealth;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
-use crate::kube::target::Target;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::alarm;
 use crate::release::drift::{self, Difference, DriftInput, Remedy};
 use crate::release::lint::LintWarning;
-use crate::release::state::{BrokerPod, BrokerSet, ClusterState, Existence, PodState, operator};
+use crate::release::refusals::{refusal, require_started};
+use crate::release::state::{BrokerPod, ClusterState, Existence, operator};
 use crate::system::secret::SecretKind;
 use crate::text::{Command, Text, mqctl, text};
 
@@ -83,11 +82,6 @@ fn refuse(refusal: Option<Failure>) -> Result<()> {
     }
 }
 
-/// The error for a profile that does not match the cluster.
-pub(crate) fn refusal(code: ErrorCode, message: &str) -> Failure {
-    Failure::before_changes(ErrorKind::Mismatch, message).code(code)
-}
-
 /// The input for differences that need no answer of a broker.
 pub(super) fn drift_input<'a>(change: &ReleaseChange<'a>) -> DriftInput<'a> {
     let ReleaseChange { release, state, .. } = *change;
@@ -118,7 +112,7 @@ fn being_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
 
 fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
     let ReleaseChange { release, state, .. } = *change;
-    if change.operation == Operation::Install || state.release.is_some() {
+    if change.operation == Operation::Install || state.release.is_present() {
         return None;
     }
 
@@ -181,7 +175,7 @@ fn other_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
 /// Refuses a release that another chart has installed.
 pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Failure> {
     let Release { profile, target, .. } = release;
-    let chart = &state.release.as_ref()?.chart;
+    let chart = &state.release.get()?.chart;
     if profile.uses_chart(chart) {
         return None;
     }
@@ -399,118 +393,4 @@ fn rollout_blocked_by_alarm(change: &ReleaseChange<'_>) -> Option<Failure> {
         .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
         .hint(recreate.comment("after that; keeps pods and volumes"));
     Some(failure)
-}
-
-/// Refuses a command that keeps the volumes if Kubernetes would delete them: `events` are fields of
-/// the StatefulSet's `persistentVolumeClaimRetentionPolicy`, `whenScaled` and `whenDeleted`.
-pub(crate) fn deletes_volumes(
-    target: &Target,
-    set: &BrokerSet,
-    events: &[&str],
-) -> Option<Failure> {
-    let event = events.iter().find(|event| set.spec.deletes_claims(event))?;
-    let message = format!(
-        "Kubernetes deletes the volumes of `{}` when its brokers stop (`{event}: Delete`)",
-        target.release
-    );
-
-    let retain: Vec<String> = events.iter().map(|event| format!(r#""{event}":"Retain""#)).collect();
-    let policy = retain.join(",");
-    let patch = format!(r#"{{"spec":{{"persistentVolumeClaimRetentionPolicy":{{{policy}}}}}}}"#);
-    let hint = target.kubectl(&["patch", "statefulset", &target.stateful_set, "--patch", &patch]);
-    Some(refusal(ErrorCode::Retention, &message).hint(hint))
-}
-
-/// Refuses to start brokers that a user has stopped by `mqctl stop`: only `mqctl start` does.
-///
-/// # Errors
-/// The user who stopped them, and when: exit 78, nothing changed.
-pub(crate) fn require_started(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
-    let Some(stopped) = state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) else {
-        return Ok(());
-    };
-    Err(scaled_to_zero(profile, state, &format!("`{}` is {stopped}", profile.release)))
-}
-
-/// Refuses a command that needs a running broker if the StatefulSet has zero replicas, no matter
-/// which program scaled it.
-///
-/// # Errors
-/// The user who stopped the brokers, or the command to run first: exit 78, nothing changed.
-pub(crate) fn require_brokers(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
-    require_started(profile, state)?;
-    if state.stateful_set.as_ref().is_none_or(|set| set.replicas > 0) {
-        return Ok(());
-    }
-
-    if let Some(unfinished) = state.unfinished(profile) {
-        return Err(unfinished.refusal());
-    }
-    let message = format!("`{}` has zero replicas, so no broker runs", profile.release);
-    Err(scaled_to_zero(profile, state, &message))
-}
-
-fn scaled_to_zero(profile: &Profile, state: &ClusterState, message: &str) -> Failure {
-    refusal(ErrorCode::ScaledToZero, message)
-        .hint(state.start_command(profile).comment("then the same command again"))
-}
-
-/// Returns the StatefulSet of a release that is installed and not stopped.
-///
-/// # Errors
-/// The command to run first: exit 78, nothing changed.
-pub(crate) fn require_running_set<'a>(
-    release: &Release,
-    state: &'a ClusterState,
-) -> Result<&'a BrokerSet, Failure> {
-    require_brokers(&release.profile, state)?;
-    require_installed(release, state)
-}
-
-/// Returns the StatefulSet, or the error that says why it is missing.
-pub(crate) fn require_installed<'a>(
-    release: &Release,
-    state: &'a ClusterState,
-) -> Result<&'a BrokerSet, Failure> {
-    let Release { profile, target, .. } = release;
-    if let Some(unfinished) = state.unfinished(profile)
-        && state.stateful_set.is_none()
-    {
-        return Err(unfinished.refusal());
-    }
-
-    state.stateful_set.as_ref().ok_or_else(|| {
-        let message =
-            format!("`{}` is not installed in namespace `{}`", target.release, target.namespace);
-        refusal(ErrorCode::NotInstalled, &message).hint(mqctl!["install", profile.name])
-    })
-}
-
-/// Returns the first pod that serves clients.
-///
-/// # Errors
-/// The release is stopped or not installed, or no broker is ready.
-pub(crate) fn require_ready_pod<'a>(
-    profile: &Profile,
-    state: &'a ClusterState,
-) -> Result<&'a BrokerPod, Failure> {
-    if let Some(pod) = state.pods.iter().find(|pod| pod.state == PodState::Ready) {
-        return Ok(pod);
-    }
-
-    require_brokers(profile, state)?;
-    let Profile { name, release, .. } = profile;
-    if state.stateful_set.is_none() && state.release.is_none() {
-        let message = format!("`{release}` is not installed");
-        return Err(refusal(ErrorCode::NotInstalled, &message).hint(mqctl!["install", name]));
-    }
-
-    let message = format!("no broker of `{release}` is ready");
-    Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(mqctl!["doctor", name]))
-}
-
-/// Refuses to stop a broker because the queues are unknown.
-pub(crate) fn unread_queues(profile: &Profile, reason: &str) -> Failure {
-    let message = format!("cannot read which queues need which broker: {reason}");
-    Failure::before_changes(ErrorKind::Unreachable, message).hint(mqctl!["doctor", profile.name])
 }

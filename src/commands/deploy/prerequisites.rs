@@ -82,7 +82,7 @@ pub(crate) fn repair(
     state: &ClusterState,
     opt_ins: OptIns<'_>,
 ) -> Result<Option<Plan>> {
-    if state.release.is_none() {
+    if state.release.is_missing() {
         return Ok(None);
     }
 
@@ -151,7 +151,7 @@ fn fetch_manifest(context: &Context, release: &Release, manifest: &str) -> Resul
 fn new_objects(state: &ClusterState, preview: &ChangePreview) -> Vec<Value> {
     let Some(upgrade) = preview.next.as_ref().and_then(|next| next.preview.as_ref()) else {
         // Without a release, all objects are new. But none can exist in a missing namespace.
-        if state.release.is_none() && state.namespace != Existence::Missing {
+        if state.release.is_missing() && state.namespace != Existence::Missing {
             return preview.objects.clone();
         }
         return Vec::new();

@@ -14,16 +14,19 @@ use crate::release::credentials::ResolvedCredentials;
 use crate::release::drift::Difference;
 use crate::release::drift::exposure::ExposeInput;
 use crate::release::lint::LintWarning;
+use crate::release::live::Live;
 use crate::release::preview::UpgradePreview;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretKind;
 
 /// The input of the planners.
 pub struct ReleaseChange<'a> {
+    /// The release as the profile wants it.
     pub release: &'a Release,
     /// The following version steps, if `release` has an intermediate version of RabbitMQ.
     pub later: &'a [Release],
-    pub state: &'a ClusterState,
+    /// The release as it is.
+    pub state: &'a Live,
     pub credentials: &'a ResolvedCredentials,
     /// The chart, as it is passed to Helm.
     pub chart: ChartSource,
@@ -107,7 +110,7 @@ pub struct NextRevision {
 impl Operation {
     /// An upgrade if the release exists, and an installation otherwise.
     pub(super) fn for_state(state: &ClusterState, opt_ins: OptIns<'_>) -> Self {
-        if state.release.is_some() {
+        if state.release.is_present() {
             Self::Upgrade { enable_feature_flags: opt_ins.all_feature_flags }
         } else {
             Self::Install

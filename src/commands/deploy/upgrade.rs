@@ -13,7 +13,8 @@ use crate::context::globals::profile_as_file;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::{self, Profile};
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::text::Text;
 
 /// Apply a changed profile to a running release
@@ -124,7 +125,7 @@ fn prepare_version(
     let mut release = context.load_with_policy(name, LookupPolicy::Always)?;
     context.require_tools()?;
 
-    let state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
     let tag = upgrade_path::target_tag(&release.profile, &state, version)?;
     let profile_text = set_tag(context, &mut release.profile, &tag)?;
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::planner;
-use super::preconditions::refusal;
 use super::release_change::{ReleaseChange, chart_values};
 use super::steps::upgrade;
 use crate::commands::credentials::credentials_secret::CredentialsSecret;
@@ -19,8 +18,10 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
+use crate::operations::roll;
 use crate::profile::{Image, Profile, Release};
 use crate::rabbitmq::versions::{self, LAST_WITH_MNESIA, Series, UpgradeError};
+use crate::release::refusals::refusal;
 use crate::release::state::{ClusterState, PodState};
 use crate::system::units;
 use crate::text::mqctl;
@@ -285,7 +286,8 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let values = profile.values_for_stdin(&chart_values(profile, change.state));
     let detail = format!("image {tag}; restarts {}", units::count(profile.replicas, "broker"));
 
-    planner::with_chart(Step::changes("helm upgrade", detail), change)
+    let step = roll::by_controller(change.state, Step::changes("helm upgrade", detail));
+    planner::with_chart(step, change)
         .run(kubectl::apply(target, Kind::Secret, secret.manifest()))
         .run(helm::upgrade_install(target, &change.chart, values, profile.timeouts.install))
         .wait(Condition::AllReady)

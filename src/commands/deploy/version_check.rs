@@ -4,7 +4,6 @@ use std::fmt::Display;
 
 use serde_json::Value;
 
-use super::preconditions::refusal;
 use super::release_change::{Operation, ReleaseChange};
 use super::upgrade_path;
 use crate::chart::ChartRef;
@@ -12,6 +11,7 @@ use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::versions::{self, BrokerVersion, Series, UpgradeError};
 use crate::rabbitmq::{BrokerStatus, Detail};
+use crate::release::refusals::refusal;
 use crate::system::units::named;
 use crate::text::{Text, mqctl, text};
 

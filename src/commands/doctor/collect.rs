@@ -20,6 +20,7 @@ use crate::release::applications::Addresses;
 use crate::release::health::silent_nodes;
 use crate::release::helm_records::{self, HelmRecords};
 use crate::release::observe::{StateQuery, fetch_volume_nodes};
+use crate::release::state::Existence;
 use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::release::verdict::FailedRead;
 use crate::system::character_codes;
@@ -53,6 +54,10 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let [helm, get, logs, probes @ ..] = &replies[..] else { bail!("an answer is missing") };
 
     let (mut state, mut failed) = query.read_objects(get, probes)?;
+    if let Some(release) = &state.with_real_names(release) {
+        return examine(context, &DoctorInput { release, secrets });
+    }
+
     if let Some(lease) = &mut state.lease {
         let is_expired = lease.is_expired || lease.is_stale(context.now());
         lease.is_expired = context.tools.remember("leaseIsExpired", is_expired);
@@ -149,7 +154,7 @@ fn first_calls(
 
     let mut calls = vec![
         records_call(context, release).unwrap_or_else(|| helm::list(target)),
-        query.outage_query(),
+        query.get(),
         kubectl::logs(target, Some(LOG_LINES)),
     ];
     for pod in &names.pods {
@@ -194,7 +199,7 @@ fn read_helm_release(
 
     match records {
         Ok(records) => {
-            state.release = records.release;
+            state.release = Existence::read(records.release);
             state.unusable_record = records.unusable.into_iter().next();
             state.lost_release(&release.target)
         }

@@ -124,7 +124,7 @@ impl Snapshot {
         let readings = read_brokers::parse_outputs(names, pods, &outputs);
         let saved = cluster
             .evidence
-            .as_ref()
+            .get()
             .map(SavedReadings::read)
             .filter(|saved| read_brokers::is_current_outage(saved, &readings))
             .unwrap_or_default();
@@ -257,7 +257,7 @@ impl Snapshot {
 
     /// Returns the recovery that an earlier run has not finished.
     pub fn interrupted_recovery(&self) -> Option<RecoveryInProgress> {
-        self.cluster.evidence.as_ref().and_then(RecoveryInProgress::read)
+        self.cluster.evidence.get().and_then(RecoveryInProgress::read)
     }
 
     pub fn kubectl(&self, words: &[&str]) -> Command {

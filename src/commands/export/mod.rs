@@ -12,7 +12,8 @@ use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::profile::Release;
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::release::state::ClusterState;
 use crate::release::volume_settings::{self, INITIAL_QUEUE_TYPE};
 use crate::system::process::Program;
@@ -140,7 +141,7 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
 
 fn read_cluster(context: &Context, release: &Release) -> Result<ClusterState> {
     context.require_tools()?;
-    fetch_state(&context.tools, &StateQuery::new(release, &[]))
+    Live::observe(&context.tools, &StateQuery::new(release, &[])).map(Live::into_state)
 }
 
 fn with_offline_hint(mut error: anyhow::Error) -> anyhow::Error {

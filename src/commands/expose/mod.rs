@@ -14,7 +14,7 @@ use crate::profile::exposure::{self, ExposedPort, Exposure, ServiceType, SourceR
 use crate::profile::{Profile, Release};
 use crate::release::drift;
 use crate::release::drift::exposure::ExposeInput;
-use crate::release::observe::{StateQuery, fetch_state, require_can_change, require_permissions};
+use crate::release::observe::{StateQuery, require_can_change, require_permissions};
 use crate::release::permissions::{EXPOSE_PERMISSIONS, UNEXPOSE_PERMISSIONS};
 use crate::system::secret::SecretStore;
 use crate::system::units;
@@ -81,7 +81,8 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
 
     let permissions = if args.remove { &UNEXPOSE_PERMISSIONS[..] } else { &EXPOSE_PERMISSIONS };
     let query = StateQuery::new(&release, permissions);
-    let state = lease::fetch_when_free(context, &query, fetch_state)?;
+    let state = lease::observe_when_free(context, &query)?;
+    let release = state.release().clone();
     let timeout = context.timeout_or(drift::exposure::LIMIT);
     let input = ExposeInput { release: &release, state: &state, exposure: &exposure, timeout };
 

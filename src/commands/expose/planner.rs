@@ -4,7 +4,6 @@
 use anyhow::Result;
 
 use super::external_address::AddressCheck;
-use crate::commands::deploy::preconditions::require_brokers;
 use crate::engine::{Plan, Step};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -12,6 +11,7 @@ use crate::kube::objects::{Kind, Service};
 use crate::profile::Release;
 use crate::profile::exposure::Exposure;
 use crate::release::drift::exposure::{ExposeInput, differences, is_exposed, manifest, ranges};
+use crate::release::refusals::require_brokers;
 use crate::release::state::ClusterState;
 use crate::system::process::StdinPart;
 use crate::system::units::format_duration;

@@ -15,7 +15,8 @@ use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::{self, InvalidProfile, Release};
 use crate::release::credentials;
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::release::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
 use crate::release::state::ClusterState;
 use crate::system::units::ReleaseName;
@@ -150,7 +151,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
 
     // The search misses a deleted release, and namespaces that the user may not list.
     let has_record = state.secret_annotations.profile.as_ref().is_some_and(|it| !it.is_empty());
-    if may_take_over && (state.release.is_some() || has_record) {
+    if may_take_over && (state.release.is_present() || has_record) {
         return existing_release::take_over(args, &release.target, given, &path, context);
     }
 
@@ -289,11 +290,11 @@ fn fetch_state_if_possible(
     }
 
     let permissions = [&INSTALL_PERMISSIONS[..], &INIT_PERMISSIONS].concat();
-    let state = fetch_state(&context.tools, &StateQuery::new(release, &permissions));
+    let state = Live::observe(&context.tools, &StateQuery::new(release, &permissions));
     context.stop_if_interrupted()?;
 
     if let Err(error) = &state {
         options.missing.push(format!("the release could not be read: {error:#}"));
     }
-    Ok(state.unwrap_or_default())
+    Ok(state.map(Live::into_state).unwrap_or_default())
 }

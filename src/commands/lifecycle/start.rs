@@ -3,8 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 
-use super::stop::planner::StopInput;
-use super::stop::{self, read_all_objects};
+use super::stop;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
@@ -14,8 +13,8 @@ use crate::release::{credentials, discovery};
 /// Start the brokers of a stopped release
 ///
 /// Scales the StatefulSet to the number of brokers that it had before the stop. If mqctl did not
-/// stop the release, the number is `replicas` of the profile. Then mqctl waits until all brokers
-/// form one cluster and accept a login.
+/// stop the release, the number is the one that it last deployed. Then mqctl waits until all
+/// brokers form one cluster and accept a login.
 ///
 /// The same command resumes an interrupted start. Exit code 75 means that a wait timed out.
 #[derive(Debug, Args)]
@@ -34,12 +33,12 @@ pub(crate) fn run(args: &StartArgs, context: &Context) -> Result<ExitCode> {
     let Release { profile, target, .. } = &release;
     context.require_tools_for(&release.target)?;
     let local = credentials::local(context, profile)?;
-    let mut state = read_all_objects(context, &release)?;
+    let mut live = stop::observe(context, &release)?;
 
     let timeout = context.timeout_or(profile.timeouts.boot);
-    let plan = stop::planner::start(&StopInput { release: &release, state: &state, timeout })?;
-    require_permissions_for(plan.ops(), &state, target)?;
+    let plan = stop::planner::start(&live, timeout)?;
+    require_permissions_for(plan.ops(), &live, target)?;
 
-    let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    let mut credentials = credentials::check_against_cluster(local, profile, &mut live)?;
     context.run_plan(&plan, &mut credentials.secrets)
 }

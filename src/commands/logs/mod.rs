@@ -15,6 +15,8 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{self, ErrorKind, Failure};
 use crate::kube::kubectl::{self, LogQuery};
 use crate::profile::Release;
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::release::observe::secret_in_cluster;
 use crate::release::{credentials, discovery};
 use crate::system::process::Program;
@@ -75,7 +77,11 @@ pub enum Level {
 pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     context.tools.require_installed(&Program::Kubectl)?;
-    let pods = selected_pods(args, &release.names)?;
+
+    // A user who may read nothing but logs gets the brokers that the profile names.
+    let query = StateQuery { asks_helm: false, ..StateQuery::new(&release, &[]) };
+    let live = Live::observe(&context.tools, &query).ok();
+    let pods = selected_pods(args, live.as_ref().map_or(&release.names, Live::names))?;
 
     let mut secrets = vec![credentials::local_to_compare(context, &release.profile)?.secrets];
     secrets.extend(secret_in_cluster(&context.tools, &release.target, &release.names.secret)?);

@@ -22,6 +22,7 @@ use crate::kube::objects;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
 use crate::release::discovery;
+use crate::release::live::Live;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
@@ -114,7 +115,9 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
         return Err(no_plain_listener(&release.profile.name).into());
     }
 
-    let old = OldRelease::read(context, &release)?;
+    let live = OldRelease::observe(context, &release)?;
+    let release = live.release().clone();
+    let old = OldRelease::read(context, &release, live.into_state())?;
     let new = NewRelease::find(args, context, &old)?;
     let layouts = chart_change::compare_layouts(&release.profile, &new.release.profile);
 
@@ -229,6 +232,7 @@ fn side_by_side(
 fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<ExitCode> {
     let profile = &release.profile;
     let (deletion, state) = plan_end(context, release)?;
+    let release = state.release();
 
     let mut plan = match state.migration() {
         None if state.stateful_set.is_some() => {
@@ -245,14 +249,7 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
         _ => planner::retire(deletion, profile, None),
     };
 
-    // No `start` follows, which would resume it.
-    if let Some(sync) = state.git_sync.as_ref().filter(|sync| sync.stays_suspended()) {
-        let resume = sync.resume_command(&release.target);
-        plan.next_steps.push(text![
-            format!("{sync} stays suspended.   remove {} from Git, then: ", profile.name),
-            resume
-        ]);
-    }
+    plan.next_steps.extend(delete::suspension_notice(&state));
 
     let ready: Vec<&str> = state.ready().collect();
     if !ready.is_empty() {
@@ -262,20 +259,20 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
 }
 
 /// Without a profile, mqctl only stops the brokers. Their Helm release may contain applications.
-fn plan_end(context: &Context, release: &Release) -> Result<(Plan, ClusterState)> {
+fn plan_end(context: &Context, release: &Release) -> Result<(Plan, Live)> {
     if release.profile.discovered.is_none() {
         let delete =
             DeleteArgs { name: None, purge: false, everything: false, repair_record: false };
         return delete::plan(context, release, &delete);
     }
 
-    let state = stop::read_all_objects(context, release)?;
+    let state = stop::observe(context, release)?;
     let plan = if state.claims.is_empty() {
         let warning =
             "the old brokers keep running, because they have no volume claims for their data";
         Plan { warnings: vec![warning.into()], ..Plan::new("migrate", release, &state, Vec::new()) }
     } else {
-        stop::plan(context, release, &state)?
+        stop::plan(context, &state)?
     };
     Ok((plan, state))
 }

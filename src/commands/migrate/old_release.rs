@@ -7,7 +7,6 @@ use super::transfer::ClusterEndpoint;
 use super::without_profile::{self, LiveSettings};
 use crate::chart::ChartRef;
 use crate::commands::definitions::backup;
-use crate::commands::deploy::preconditions::require_brokers;
 use crate::context::Context;
 use crate::engine::{AdditionalLease, LeaseRequest, Step, lease};
 use crate::error::code::ErrorCode;
@@ -18,7 +17,9 @@ use crate::profile::definitions::{Definitions, DefinitionsDocument, ImportPurpos
 use crate::profile::{Profile, Release, listeners};
 use crate::rabbitmq::inventory::{self, ClusterInventory};
 use crate::release::credentials::{self, ResolvedCredentials, broker_check};
-use crate::release::observe::{StateQuery, fetch_state, require_permissions};
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions};
+use crate::release::refusals::require_brokers;
 use crate::release::state::ClusterState;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::units::count;
@@ -39,12 +40,19 @@ pub(super) struct OldRelease<'a> {
 }
 
 impl<'a> OldRelease<'a> {
-    /// Reads the release, checks its credentials against the brokers, and counts its messages.
-    pub(super) fn read(context: &Context, release: &'a Release) -> Result<Self> {
+    pub(super) fn observe(context: &Context, release: &Release) -> Result<Live> {
+        let live = lease::observe_when_free(context, &StateQuery::new(release, &PERMISSIONS))?;
+        require_permissions(&live, &release.target)?;
+        Ok(live)
+    }
+
+    /// Checks the credentials of the release against the brokers, and counts its messages.
+    pub(super) fn read(
+        context: &Context,
+        release: &'a Release,
+        mut state: ClusterState,
+    ) -> Result<Self> {
         let Release { profile, target, .. } = release;
-        let mut state =
-            lease::fetch_when_free(context, &StateQuery::new(release, &PERMISSIONS), fetch_state)?;
-        require_permissions(&state, target)?;
 
         let local = credentials::local(context, profile)?;
         let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;

@@ -5,7 +5,6 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::selection::select;
-use crate::commands::deploy::preconditions::require_ready_pod;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Release;
@@ -14,6 +13,7 @@ use crate::rabbitmq::messages::{Depth, QueueFacts, QueueSearch};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::QueueName;
 use crate::release::observe::require_permissions;
+use crate::release::refusals::require_ready_pod;
 use crate::release::state::{ClusterState, PodState};
 use crate::system::process::CommandSpec;
 use crate::system::secret::SecretStore;

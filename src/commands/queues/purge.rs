@@ -20,7 +20,7 @@ use crate::profile::Release;
 use crate::rabbitmq::broker::Function;
 use crate::rabbitmq::messages::PurgeResult;
 use crate::release::discovery;
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::observe::StateQuery;
 use crate::release::permissions::IMPORT_PERMISSIONS;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
@@ -46,7 +46,8 @@ pub(super) fn run(args: &PurgeArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
 
     let query = StateQuery::new(&release, &IMPORT_PERMISSIONS);
-    let state = lease::fetch_when_free(context, &query, fetch_state)?;
+    let state = lease::observe_when_free(context, &query)?;
+    let release = state.release().clone();
     let candidates = Candidates::fetch(context, &release, &state, &[queue])?;
     let queue = candidates.select(queue, vhost.as_deref())?;
 

@@ -21,9 +21,9 @@ use crate::kube::rebuild_note::RebuildNote;
 use crate::profile::Release;
 use crate::rabbitmq::inventory::{self, ClusterInventory};
 use crate::release::credentials::{self, ResolvedCredentials, broker_check};
-use crate::release::observe::{StateQuery, fetch_all_objects, fetch_state, require_permissions};
-use crate::release::permissions::{REBUILD_NOTE_PERMISSIONS, REBUILD_PERMISSIONS};
-use crate::release::state::ClusterState;
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions};
+use crate::release::permissions::REBUILD_NOTE_PERMISSIONS;
 use crate::release::{quota, users};
 use crate::system::machine;
 use crate::system::secret::{SecretKind, SecretStore};
@@ -84,23 +84,17 @@ pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
 
 fn abandon(context: &Context, release: &Release) -> Result<ExitCode> {
     let query = StateQuery::new(release, &REBUILD_NOTE_PERMISSIONS);
-    let state = lease::fetch_when_free(context, &query, fetch_state)?;
+    let state = lease::observe_when_free(context, &query)?;
     require_permissions(&state, &release.target)?;
     context.run_plan(&planner::abandon(release, &state), &mut SecretStore::default())
 }
 
 /// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and
 /// checks that Helm can delete it.
-pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<ClusterState> {
-    let mut state = install::read_to_change(context, release, false, OptIns::default())?;
-
-    let mut labelled =
-        fetch_all_objects(&context.tools, &StateQuery::new(release, &REBUILD_PERMISSIONS))?;
-    require_permissions(&labelled, &release.target)?;
-    labelled.pods.retain(|pod| !release.names.pods.contains(&pod.name));
-    labelled.claims.retain(|claim| !release.names.claims.contains(&claim.metadata.name));
-    state.pods.extend(labelled.pods);
-    state.claims.extend(labelled.claims);
+pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live> {
+    let opt_ins = OptIns { replaces_release: true, ..OptIns::default() };
+    let state = install::read_to_change(context, release, false, opt_ins)?;
+    require_permissions(&state, &release.target)?;
 
     planner::require_own_release(&release.profile, &state)?;
     prerequisites::repair(context, release, &state, OptIns::default())?;
@@ -112,7 +106,7 @@ fn prepare(
     args: &RebuildArgs,
     context: &Context,
     release: &Release,
-    mut state: ClusterState,
+    mut state: Live,
     credentials: ResolvedCredentials,
 ) -> Result<PreparedPlan> {
     let interrupted = state.rebuild();
@@ -206,7 +200,7 @@ fn ask_broker(
 pub(crate) fn plan_installation(
     context: &Context,
     release: &Release,
-    mut state: ClusterState,
+    mut state: Live,
     credentials: ResolvedCredentials,
     replaces_release: bool,
 ) -> Result<PreparedPlan> {

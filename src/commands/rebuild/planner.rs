@@ -14,17 +14,16 @@ use crate::commands::deploy::steps::{read_back, upgrade};
 use crate::commands::lifecycle::delete;
 use crate::commands::recover::queues::check::WaitForQueueLeaders;
 use crate::engine::lost_messages::LostMessages;
-use crate::engine::{Plan, Step, create_secret, health, operator};
+use crate::engine::{Plan, Step, create_secret, health};
 use crate::error::Failure;
-use crate::helm;
-use crate::kube::annotations::BOOTED_TAG;
-use crate::kube::objects::Kind;
+use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::rebuild_note::{self, REBUILD, RebuildNote};
-use crate::kube::{kubectl, recovery};
+use crate::operations::removal;
 use crate::profile::definitions::Import;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::inventory::ClusterInventory;
+use crate::release::live::Live;
 use crate::release::state::ClusterState;
 use crate::text::{Text, mqctl, text};
 
@@ -33,7 +32,7 @@ pub(crate) struct RebuildInput<'a> {
     pub(crate) release: &'a Release,
     /// All objects of the old cluster. `None` if an interrupted rebuild has already installed the
     /// new one.
-    pub(crate) old: Option<&'a ClusterState>,
+    pub(crate) old: Option<&'a Live>,
     /// The queues of the old cluster, if a broker has listed them.
     pub(crate) inventory: Option<&'a ClusterInventory>,
     /// The pod whose definitions are saved first, and the file.
@@ -74,12 +73,9 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
             .done("rebuild noted"),
     );
     if let Some(old) = old {
-        steps.extend(delete_cluster(release, old));
+        steps.extend(removal::discard(old));
     }
     steps.extend(installation);
-    if let Some(old) = old {
-        steps = operator::add_steps(release, old, steps);
-    }
     steps.push(
         Step::changes("finish the rebuild", "")
             .run(annotate(release, &rebuild_note::finished_by(input.pid)))
@@ -87,7 +83,7 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     );
     steps.extend(comparison);
 
-    let has_messages = old.is_some_and(ClusterState::has_existing_data);
+    let has_messages = old.is_some_and(|old| old.has_existing_data());
     install.notes.lost_messages =
         has_messages.then(|| input.inventory.map(LostMessages::of).unwrap_or_default());
     if let Some(import) = &input.import {
@@ -130,51 +126,6 @@ fn describe_import(plan: &mut Plan, release: &Release, import: &Import, overridd
 
 fn annotate(release: &Release, note: &str) -> Op {
     kubectl::annotate_secret(&release.target, &release.names.secret, REBUILD, note)
-}
-
-/// Returns the steps that delete everything except for the Secrets and the Service that mqctl keeps
-/// outside the release.
-pub(crate) fn delete_cluster(release: &Release, old: &ClusterState) -> Vec<Step> {
-    let Release { target, names, .. } = release;
-
-    let mut steps = Vec::from_iter(delete_brokers(release, old));
-    if old.release.is_some() {
-        steps.push(
-            Step::changes("helm uninstall", "keeps the Erlang cookie and the password")
-                .run(helm::uninstall(target))
-                .done("release uninstalled"),
-        );
-    }
-    steps.extend(delete::planner::delete_volumes(release, old));
-
-    let notes = [&names.start_gate, &names.evidence].map(|name| Kind::ConfigMap.named(name));
-    steps.push(
-        Step::changes("reset mqctl's notes", "on the version and the recovery of the old volumes")
-            .run(kubectl::delete(target, &notes))
-            .run(kubectl::remove_annotation(target, &names.secret, BOOTED_TAG))
-            .done("notes reset"),
-    );
-    steps
-}
-
-/// Deletes all pods at once. A StatefulSet with `OrderedReady` would not scale down while a pod is
-/// not ready, and preStop hooks would wait for a quorum during their whole grace period.
-fn delete_brokers(release: &Release, old: &ClusterState) -> Option<Step> {
-    let Release { target, names, .. } = release;
-    if old.stateful_set.is_none() && old.pods.is_empty() {
-        return None;
-    }
-
-    // A helper pod that a killed recovery has left would block the deletion of its volume.
-    let mut pods = [names.pods.clone(), names.volume_readers.clone()].concat();
-    pods.extend(
-        old.pods.iter().map(|pod| pod.name.clone()).filter(|pod| !names.pods.contains(pod)),
-    );
-
-    let step = Step::destroys("delete the brokers", "all at once; disconnects all clients")
-        .run(recovery::delete_statefulset_keep_pods(target, &target.stateful_set))
-        .run(recovery::delete_pods_and_wait(target, &pods));
-    Some(step.done("brokers deleted"))
 }
 
 fn restore(release: &Release, import: &Import) -> [Step; 2] {
@@ -256,7 +207,7 @@ pub(crate) fn abandon(release: &Release, state: &ClusterState) -> Plan {
 /// Refuses to delete a release that the profile does not describe, or that Helm could not install
 /// again.
 pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
-    if state.release.is_none() && state.stateful_set.is_some() {
+    if state.release.is_missing() && state.stateful_set.is_some() {
         return Err(delete::planner::not_adopted(profile));
     }
     delete::planner::require_own_release(profile, state)

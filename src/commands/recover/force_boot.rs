@@ -8,12 +8,12 @@ use super::planner::start_first::ForceBootMethod;
 use super::selection::{SelectedStrategy, select_requested};
 use super::strategy::{Strategy, StrategyOption, recommended};
 use super::{run_recovery, show_evidence};
-use crate::commands::deploy::preconditions::require_started;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::release::discovery;
 use crate::release::permissions::RECOVER_PERMISSIONS;
+use crate::release::refusals::require_started;
 use crate::text::mqctl;
 use crate::ui::output;
 

@@ -4,7 +4,6 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 
 use super::definitions::export_first;
-use super::deploy::preconditions::require_started;
 use super::deploy::steps::{pending_release, replaced_secrets};
 use crate::commands::backup::offer;
 use crate::context::Context;
@@ -15,6 +14,8 @@ use crate::kube::recovery;
 use crate::profile::Release;
 use crate::release::observe::require_permissions_for;
 use crate::release::permissions::RECOVER_PERMISSIONS;
+use crate::release::refusals::require_started;
+use crate::release::state::Existence;
 use crate::release::state::recovery_note::clear_note;
 use crate::release::verdict::Verdict;
 use crate::release::{credentials, discovery, preview};
@@ -314,6 +315,7 @@ fn run_recovery(
     if selected.strategy != Strategy::Replace {
         profile_line::add_to(&mut plan, context, &outage.release.profile)?;
     }
+    plan.steps.splice(0..0, volume_reader::delete_leftovers(&plan.target, &outage.state));
     require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
     if plan.impact() == Impact::Destructive {
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
@@ -343,7 +345,7 @@ fn run_recovery(
 fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
     context.tools.require_installed(&Program::Helm)?;
     let reply = context.tools.run(&helm::list(&outage.release.target), &SecretStore::default())?;
-    outage.state.release = helm::read_list(&reply)?;
+    outage.state.release = Existence::read(helm::read_list(&reply)?);
 
     pending_release::require_no_running_helm(&outage.release, &outage.state, context.now())?;
     Ok(())

@@ -12,7 +12,7 @@ use super::planner::{self, RecoveryInput, save_evidence};
 use super::selection::SelectedStrategy;
 use super::strategy::tried::TimedOutStrategy;
 use super::strategy::{self, Strategy, StrategyOption};
-use super::volume_reader::{delete_helper_pods, read_unread_volumes};
+use super::volume_reader::read_unread_volumes;
 use crate::chart::ChartRef;
 use crate::commands::doctor::read_brokers::{BrokerReadings, ReadRequest, read_brokers};
 use crate::commands::doctor::unknown::unknown;
@@ -31,12 +31,12 @@ use crate::release::chart_match;
 use crate::release::credentials::UnfinishedRotation;
 use crate::release::health::ExpectedHealth;
 use crate::release::health::fetch::{HealthQuery, HealthReport};
-use crate::release::observe::{
-    StateQuery, fetch_for_recovery, fetch_git_sync, fetch_volume_nodes, require_permissions_in,
-};
+use crate::release::live::Live;
+use crate::release::observe::require_saved_notes;
+use crate::release::observe::{StateQuery, fetch_volume_nodes, require_permissions_in};
 use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::release::state::recovery_note::RecoveryInProgress;
-use crate::release::state::{BrokerPod, ClusterState};
+use crate::release::state::{BrokerPod, ClusterState, Existence};
 use crate::release::verdict::FailedRead;
 use crate::release::{credentials, discovery};
 use crate::system::process::Program;
@@ -45,8 +45,9 @@ use crate::system::timestamp::Timestamp;
 
 /// The state of a release whose brokers may have stopped.
 pub(crate) struct Outage {
+    /// The release of `state`. A recovery through the chart may adjust its version.
     pub(crate) release: Release,
-    pub(crate) state: ClusterState,
+    pub(crate) state: Live,
     pub(crate) readings: BrokerReadings,
     /// mqctl may create helper pods.
     pub(crate) helper_pods: bool,
@@ -74,28 +75,31 @@ impl Outage {
         helper_pods: bool,
         permissions: &[Permission],
     ) -> Result<Self> {
-        let release = discovery::load(context, name)?;
-        let Release { profile, target, .. } = &release;
+        let desired = discovery::load(context, name)?;
         context.tools.require_installed(&Program::Kubectl)?;
 
-        let all_permissions = all_permissions(profile, permissions);
-        let query = StateQuery::new(&release, &all_permissions);
-        let mut state = if permissions.is_empty() {
-            fetch_for_recovery(&context.tools, &query)
-                .map_err(|error| unknown(context, "Evidence", target, error))?
-        } else {
-            lease::fetch_when_free(context, &query, fetch_for_recovery)?
+        // Helm doesn't know which broker stopped last, and may not even be installed.
+        let all_permissions = all_permissions(&desired.profile, permissions);
+        let query = StateQuery {
+            asks_helm: false,
+            counts_absent_members: true,
+            ..StateQuery::new(&desired, &all_permissions)
         };
+        let mut state = if permissions.is_empty() {
+            Live::observe(&context.tools, &query)
+                .map_err(|error| unknown(context, "Evidence", &desired.target, error))?
+        } else {
+            lease::observe_when_free(context, &query)?
+        };
+
+        let release = state.release().clone();
+        let Release { profile, target, .. } = &release;
         require_permissions_in(permissions, &state, target)?;
+        require_saved_notes(&state).map_err(|error| unknown(context, "Evidence", target, error))?;
         chart_match::require_match(&release, state.stateful_set_spec(), None)?;
-        fetch_git_sync(&context.tools, target, &mut state)?;
         fetch_volume_nodes(&context.tools, &release, &mut state)?;
 
-        if helper_pods && !context.globals.dry_run {
-            delete_helper_pods(context, target, &state.leftover_readers)?;
-        }
-
-        let saved = state.evidence.as_ref().map(SavedReadings::read).unwrap_or_default();
+        let saved = state.evidence.get().map(SavedReadings::read).unwrap_or_default();
         let taken = Timestamp(context.now().as_second());
         let request = ReadRequest { release: &release, state: &state, saved: &saved, taken };
         let mut readings = read_brokers(context, &request)?;
@@ -104,7 +108,7 @@ impl Outage {
         if readings.evidence.healthy() {
             let listed = context.tools.run(&helm::list(target), &SecretStore::default());
             match listed.and_then(|reply| helm::read_list(&reply)) {
-                Ok(listed) => state.release = listed,
+                Ok(listed) => state.release = Existence::read(listed),
                 Err(error) => readings.failed.push(FailedRead::from_error("helm list", error)),
             }
 
@@ -146,6 +150,7 @@ impl Outage {
                 taken: self.readings.evidence.taken,
             };
             self.readings = read_unread_volumes(context, &request, &self.readings, is_optional)?;
+            lease::refresh(context, &mut self.state)?;
         }
         Ok(())
     }
@@ -298,12 +303,12 @@ impl Outage {
 
     /// Returns the last recovery strategy that did not help.
     pub(crate) fn tried(&self) -> Option<TimedOutStrategy> {
-        self.state.evidence.as_ref().and_then(TimedOutStrategy::read)
+        self.state.evidence.get().and_then(TimedOutStrategy::read)
     }
 
     /// Returns the recovery that an earlier run has not finished.
     pub(crate) fn recovery_in_progress(&self) -> Option<RecoveryInProgress> {
-        self.state.evidence.as_ref().and_then(RecoveryInProgress::read)
+        self.state.evidence.get().and_then(RecoveryInProgress::read)
     }
 }
 
@@ -318,7 +323,7 @@ fn fetch_missing_secrets(
     if let Some(pod) = state.pod_spec() {
         needed.extend(required_secrets(pod));
     }
-    if let Some(note) = state.evidence.as_ref().and_then(RecoveryInProgress::read) {
+    if let Some(note) = state.evidence.get().and_then(RecoveryInProgress::read) {
         let afterwards: StatefulSet = objects::read(&note.stateful_set)?;
         needed.extend(required_secrets(&afterwards.spec.template.spec));
     }

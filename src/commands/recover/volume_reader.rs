@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::report::Finding;
 use crate::engine::{Plan, Step, Task};
-use crate::kube::helper_pod::HelperPod;
+use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
 use crate::kube::objects::pod::Pod;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
@@ -59,6 +59,10 @@ pub(crate) fn read_unread_volumes(
     let mut helpers = Vec::new();
     for (ordinal, node) in nodes.iter_mut().enumerate() {
         if node.reading.is_ok() || node.runs() {
+            continue;
+        }
+        if let Some(lease) = request.state.lease.as_ref().filter(|lease| !lease.is_expired) {
+            node.read_again(Err(format!("another mqctl process is changing the release: {lease}")));
             continue;
         }
         match request.state.node_for_helper_pod(&node.pod.name, &node.claim) {
@@ -116,13 +120,27 @@ fn plan(release: &Release, state: &ClusterState, pods: &[&str], helpers: &[Value
     };
     let step = Step::changes(title, "deleted afterwards; no data is changed").action(task);
 
+    // A helper pod of the same name that an earlier run has left would show old data.
+    let mut steps = Vec::from_iter(delete_leftovers(&release.target, state));
+    steps.push(step);
+
     Plan {
         summary: format!("read the volumes of {} through helper pods", pods.join(", ")),
-        // The release does not change. The names of helper pods are fixed, so a second mqctl
-        // process cannot create them.
-        lease: None,
-        ..Plan::new("reading volumes", release, state, vec![step])
+        ..Plan::new("reading volumes", release, state, steps)
     }
+}
+
+/// Plans to delete the helper pods of an earlier mqctl process. Only the Lease proves that no
+/// running process still uses them, so this must be a step of a plan.
+pub(super) fn delete_leftovers(target: &Target, state: &ClusterState) -> Option<Step> {
+    if state.helper_pods.is_empty() {
+        return None;
+    }
+
+    let step = Step::changes("delete old helper pods", state.helper_pods.join(", "))
+        .run(helper_pod::delete(target, &state.helper_pods))
+        .done("old helper pods deleted");
+    Some(step)
 }
 
 fn name_of(manifest: &Value) -> Option<String> {
@@ -188,7 +206,7 @@ struct ReadVolumes {
 
 impl Task for ReadVolumes {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.create.clone(), delete(target, &self.helpers)]
+        vec![self.create.clone(), helper_pod::delete(target, &self.helpers)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -286,29 +304,15 @@ fn fetch_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<
     Ok(objects::read_all(&reply)?)
 }
 
-/// Deletes helper pods, also those of an interrupted run: a leftover pod of the same name would
-/// show old data. If they cannot be deleted, prints a warning with the command that deletes them.
+/// Deletes helper pods. If that fails, prints a warning with the command that deletes them.
 ///
 /// # Errors
 /// kubectl cannot be started.
-pub(crate) fn delete_helper_pods(
-    context: &Context,
-    target: &Target,
-    helpers: &[String],
-) -> Result<()> {
-    if helpers.is_empty() {
-        return Ok(());
-    }
-
-    let deletion = delete(target, helpers);
+fn delete_helper_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<()> {
+    let deletion = helper_pod::delete(target, helpers);
     let command = deletion.command();
     if !context.tools.run(command, &SecretStore::default())?.success() {
         output::print_warning(format!("helper pods may be left; delete them with: {command}"));
     }
     Ok(())
-}
-
-fn delete(target: &Target, helpers: &[String]) -> Op {
-    let pods: Vec<_> = helpers.iter().map(|helper| Kind::Pod.named(helper)).collect();
-    kubectl::delete(target, &pods)
 }

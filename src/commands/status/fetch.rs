@@ -22,7 +22,8 @@ use crate::release::discovery;
 use crate::release::drift::{self, DriftInput};
 use crate::release::health::{ExpectedHealth, Health, silent_nodes};
 use crate::release::helm_records::{self, HelmRecords};
-use crate::release::observe::{StateQuery, fetch_recovery_note};
+use crate::release::observe::StateQuery;
+use crate::release::state::Existence;
 use crate::release::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
 use crate::release::verdict::FailedRead;
 use crate::system::process::CommandOutput;
@@ -35,7 +36,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// With `shows_interim`, a person sees the page without the brokers while these are slow.
 pub(super) fn report<'a>(
     context: &Context,
-    release: &'a Release,
+    release: &Release,
     secrets: &'a SecretStore,
     shows_interim: bool,
 ) -> Result<StatusReport<'a>> {
@@ -46,7 +47,7 @@ pub(super) fn report<'a>(
     // The names of the pods are known beforehand, so no call to a broker waits for a list of pods.
     let status = drift::status_query(profile, definitions.as_ref()).with(queue_report::DETAILS);
     let pods = names.pods.iter().map(String::as_str);
-    let mut calls = query.calls();
+    let mut calls = vec![helm::list(target), query.get()];
     let first_broker = calls.len();
     calls.extend(status.commands(target, pods, &profile.credentials.username, secrets));
     calls.extend(helm_records::call(release));
@@ -64,7 +65,11 @@ pub(super) fn report<'a>(
     drop(interim);
 
     let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
-    from_replies(context, release, secrets, definitions, &replies, true)
+    let first = from_replies(context, release, secrets, definitions, &replies, true)?;
+    match first.state.with_real_names(release) {
+        Some(release) => report(context, &release, secrets, shows_interim),
+        None => Ok(first),
+    }
 }
 
 fn show_interim(
@@ -94,7 +99,7 @@ fn show_interim(
 /// `replies` are in the order of the calls in [`report`].
 fn from_replies<'a>(
     context: &Context,
-    release: &'a Release,
+    release: &Release,
     secrets: &'a SecretStore,
     definitions: Option<Definitions>,
     replies: &[CommandOutput],
@@ -109,9 +114,13 @@ fn from_replies<'a>(
     let (mut state, mut failed) = query
         .read_objects(objects, broker_replies)
         .map_err(|error| unknown(context, "Status", target, error))?;
+    if state.stateful_set.is_some() {
+        // The ConfigMaps only matter if they have the sole copy of the StatefulSet.
+        failed.retain(|read| !read.reason.contains("configmaps"));
+    }
     match helm::read_list(helm_list) {
         Ok(listed) => {
-            state.release = listed;
+            state.release = Existence::read(listed);
             failed.extend(state.lost_release(target));
         }
         Err(error) => failed.push(FailedRead::from_error("helm list", error)),
@@ -141,9 +150,6 @@ fn from_replies<'a>(
     }
 
     // Only a release that is not running needs further reads.
-    if let Err(error) = fetch_recovery_note(&context.tools, &query, &mut state) {
-        failed.push(FailedRead::from_error("kubectl get configmap", error));
-    }
     let scaled_to_zero = fetch_scaled_to_zero(context, release, &state)?;
     fetch_boot_phases(context, &state.reachable(target), &mut state.pods)?;
 
@@ -168,7 +174,7 @@ fn from_replies<'a>(
     Ok(StatusReport {
         last_backup: LastBackup::of(context, target, &state),
         correction,
-        release,
+        release: release.clone(),
         state,
         records,
         answers,

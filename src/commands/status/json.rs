@@ -12,7 +12,7 @@ use crate::release::state::{ScaledToZero, Unfinished};
 impl StatusReport<'_> {
     pub(super) fn to_json(&self) -> Value {
         let state = &self.state;
-        let release = state.release.as_ref().map(|release| {
+        let release = state.release.get().map(|release| {
             json!({"revision": release.revision, "status": release.status, "chart": release.chart})
         });
         let locked_by = state.lease.as_ref().map(|lease| {

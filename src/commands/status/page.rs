@@ -91,7 +91,7 @@ impl StatusReport<'_> {
             None => String::new(),
         };
 
-        let revision = match &self.state.release {
+        let revision = match self.state.release.get() {
             Some(release) => format!("revision {}, {}", release.revision, release.status),
             None if profile.discovered.is_some() => "without Helm".to_owned(),
             None => "no release".to_owned(),
@@ -120,7 +120,7 @@ impl StatusReport<'_> {
         }
 
         let install = mqctl!["install", self.release.profile.name];
-        let is_deployed = self.state.release.as_ref().is_some_and(HelmRelease::deployed);
+        let is_deployed = self.state.release.get().is_some_and(HelmRelease::deployed);
         if let Some(unfinished) = self.state.unfinished(&self.release.profile) {
             page.line(unfinished.text());
         } else if is_deployed && !self.state.pods.is_empty() {

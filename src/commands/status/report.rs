@@ -17,7 +17,7 @@ use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::text::{Command, Text, mqctl};
 
 pub(super) struct StatusReport<'a> {
-    pub(super) release: &'a Release,
+    pub(super) release: Release,
     pub(super) state: ClusterState,
     pub(super) records: HelmRecords,
     /// In the order of the pods' names.

@@ -18,11 +18,11 @@ use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
 use crate::profile::{Profile, Release};
-use crate::release::observe::{StateQuery, fetch_recovery_note};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::release::state::{Baseline, ClusterState, Unfinished};
 use crate::system::clock::interruptible_sleep;
 use crate::system::machine;
-use crate::system::process::CommandRunner;
 use crate::system::secret::SecretStore;
 use crate::ui::output;
 
@@ -80,26 +80,31 @@ impl LeaseRequest {
     }
 }
 
-/// Reads the state of a release before it is changed. If another mqctl process holds the Lease,
-/// waits until that process ends or its Lease expires, and reads the state again. If the other
-/// process renews the Lease, it is alive, and this function fails instead of waiting for it. With
-/// `--dry-run`, it never waits.
+/// Observes a release before it is changed. If another mqctl process holds the Lease, waits until
+/// that process ends or its Lease expires, and observes again. If the other process renews the
+/// Lease, it is alive, and this function fails instead of waiting for it. With `--dry-run`, it never
+/// waits.
 ///
 /// # Errors
-/// The other process is alive (exit 75), and nothing was changed. Errors of `observe` and of
-/// `require_allowed` are returned, too.
-pub(crate) fn fetch_when_free(
-    context: &Context,
-    query: &StateQuery<'_>,
-    observe: impl Fn(&CommandRunner, &StateQuery<'_>) -> Result<ClusterState>,
-) -> Result<ClusterState> {
-    let mut state = fetch_after_holder(context, query, observe)?;
-    if state.release.is_some() {
-        fetch_recovery_note(&context.tools, query, &mut state)?;
-    }
+/// The other process is alive (exit 75), or has left an operation half done that rules this one out
+/// (exit 78). Nothing was changed. Errors of [`Live::observe`] are returned too.
+pub(crate) fn observe_when_free(context: &Context, query: &StateQuery<'_>) -> Result<Live> {
+    let live = observe_after_holder(context, query)?;
+    require_allowed(context, &query.release.profile, &live)?;
+    Ok(live)
+}
 
-    require_allowed(context, &query.release.profile, &state)?;
-    Ok(state)
+/// Reads the Lease again after one plan has taken it over, so that the next one can acquire it.
+pub(crate) fn refresh(context: &Context, live: &mut Live) -> Result<()> {
+    let Some(before) = &live.lease else { return Ok(()) };
+
+    let mut now = fetch_lease(context, live.target(), &live.names().lease)?;
+    if let Some(lease) = &mut now {
+        let is_unchanged = lease.resource_version == before.resource_version;
+        lease.is_expired = (is_unchanged && before.is_expired) || lease.has_no_holder();
+    }
+    live.lease = now;
+    Ok(())
 }
 
 /// Refuses the operation of this command while another one is half done that does not allow it.
@@ -119,14 +124,10 @@ pub(crate) fn require_allowed(
     }
 }
 
-fn fetch_after_holder(
-    context: &Context,
-    query: &StateQuery<'_>,
-    observe: impl Fn(&CommandRunner, &StateQuery<'_>) -> Result<ClusterState>,
-) -> Result<ClusterState> {
+fn observe_after_holder(context: &Context, query: &StateQuery<'_>) -> Result<Live> {
     let mut expired_version = None;
     loop {
-        let mut state = observe(&context.tools, query)?;
+        let mut state = Live::observe(&context.tools, query)?;
         let Some(lease) = &mut state.lease else { return Ok(state) };
 
         lease.is_expired |= expired_version.as_ref() == Some(&lease.resource_version);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::observe::{StateQuery, fetch_state};
+use super::observe::StateQuery;
 use super::verdict::{self, FailedRead, Verdict};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -14,6 +14,7 @@ use crate::kube::kubectl;
 use crate::profile::Release;
 use crate::rabbitmq::traffic::{ClientId, Part, Sample, Traffic, TrafficQuery};
 use crate::rabbitmq::{broker, pod_of};
+use crate::release::live::Live;
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
 use crate::text::mqctl;
@@ -183,7 +184,7 @@ fn ask(
 
 fn no_answer(context: &Context, release: &Release, answers: &Answers) -> anyhow::Error {
     // This read has the better error if the whole cluster is out of reach.
-    if let Err(error) = fetch_state(&context.tools, &StateQuery::new(release, &[])) {
+    if let Err(error) = Live::observe(&context.tools, &StateQuery::new(release, &[])) {
         return error;
     }
 

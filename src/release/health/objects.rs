@@ -20,7 +20,7 @@ impl Health<'_> {
         let mut findings = Vec::new();
 
         let is_changing = self.state.lease.as_ref().is_some_and(|lease| !lease.is_expired);
-        if let Some(release) = self.state.release.as_ref().filter(|release| release.pending())
+        if let Some(release) = self.state.release.get().filter(|release| release.pending())
             && !is_changing
         {
             let title = format!("the Helm release is {}", release.status);

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 use super::state::ClusterState;
 use crate::error::code::ErrorCode;
-use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
 use crate::profile::{Release, Warning};
@@ -94,26 +93,6 @@ pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<LintWarnin
         }
     }
     warnings
-}
-
-/// Refuses to delete pods if the brokers would come back without their data. `action` is the
-/// subject of a sentence, such as "a stop".
-pub(crate) fn require_lasting_data(
-    release: &Release,
-    forecast: &[LintWarning],
-    action: &str,
-) -> Result<(), Failure> {
-    for warning in forecast {
-        let reason = match warning.code {
-            ErrorCode::Ephemeral => "keeps its data in its pods",
-            ErrorCode::NodeName => "finds its data by the addresses of its pods",
-            _ => continue,
-        };
-        let message = format!("`{}` {reason}, and {action} deletes them", release.name());
-        let failure = Failure::before_changes(ErrorKind::Mismatch, message);
-        return Err(failure.code(warning.code).hint(&warning.fix));
-    }
-    Ok(())
 }
 
 /// Adapts the warnings to the existing cluster.

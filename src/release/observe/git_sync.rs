@@ -9,17 +9,16 @@ use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, Metadata};
 use crate::kube::target::{INSTANCE, Origin, Target};
 use crate::release::state::ClusterState;
-use crate::release::state::recovery_note::RecoveryInProgress;
 use crate::system::process::CommandRunner;
 use crate::system::secret::SecretStore;
 
 /// Makes calls only if the labels or annotations of the release point to one of these tools.
-pub(crate) fn fetch_git_sync(
+pub(super) fn fetch(
     tools: &CommandRunner,
     target: &Target,
-    state: &mut ClusterState,
-) -> Result<()> {
-    let Some(metadata) = applied_object(state) else { return Ok(()) };
+    state: &ClusterState,
+) -> Result<Option<GitSync>> {
+    let Some(metadata) = applied_object(state) else { return Ok(None) };
     let mut sync = match of_flux(tools, target, &metadata)? {
         Some(sync) => Some(sync),
         None => of_argo(tools, target, &metadata)?,
@@ -31,21 +30,16 @@ pub(crate) fn fetch_git_sync(
     {
         sync.state = SyncState::OutOfReach;
     }
-    state.git_sync = sync;
-    Ok(())
+    Ok(sync)
 }
 
-/// The RabbitmqCluster or the StatefulSet, which a recovery may have deleted for a moment.
+/// The RabbitmqCluster or the StatefulSet, which an operation may have deleted for a moment.
 fn applied_object(state: &ClusterState) -> Option<Metadata> {
     if let Some(cluster) = &state.rabbitmq_cluster {
         return Some(cluster.metadata.clone());
     }
 
-    let manifest = match &state.stateful_set {
-        Some(set) => &set.manifest,
-        None => &RecoveryInProgress::read(state.evidence.as_ref()?)?.stateful_set,
-    };
-    Some(objects::read::<StatefulSet>(manifest).ok()?.metadata)
+    Some(objects::read::<StatefulSet>(&state.manifest()?).ok()?.metadata)
 }
 
 fn of_flux(tools: &CommandRunner, target: &Target, applied: &Metadata) -> Result<Option<GitSync>> {

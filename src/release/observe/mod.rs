@@ -3,23 +3,22 @@
 use anyhow::Result;
 use serde::de::DeserializeOwned;
 
-use super::readable::empty_answer;
-use super::state::{ClusterState, Existence, VolumeClaim, read_secret, volume_claim};
+use super::live::{Live, MAX_BROKERS};
+use super::state::{Existence, VolumeClaim, read_secret, volume_claim};
 use crate::error::code::ErrorCode;
-use crate::error::error_code_of;
+use crate::error::{ErrorKind, Failure, error_code_of};
 use crate::helm;
-use crate::kube::objects::{self, ConfigMap, rabbitmq_cluster};
-use crate::kube::target::{Origin, Target};
-use crate::kube::{kubectl, operator, permissions};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, rabbitmq_cluster};
+use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::system::process::{CommandRunner, CommandSpec};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
 
-pub(crate) use git_sync::fetch_git_sync;
 pub(crate) use preconditions::{
     require_can_change, require_can_rotate, require_permissions, require_permissions_for,
-    require_permissions_in,
+    require_permissions_in, require_saved_notes,
 };
 pub(crate) use query::{StateQuery, require_readable};
 pub(crate) use volume_nodes::fetch_volume_nodes;
@@ -29,115 +28,64 @@ mod preconditions;
 mod query;
 mod volume_nodes;
 
-/// Fetches the state of a release.
-///
-/// # Errors
-/// An unreachable cluster, a missing permission to read, Helm or kubectl not installed.
-pub(crate) fn fetch_state(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<ClusterState> {
-    let mut state = query.fetch_with(tools, query.usual_query())?;
-    if state.storage_class == Existence::Missing {
-        state.storage_class = volumes_of_class(tools, query)?;
+impl Live {
+    /// Reads everything about a release. It changes nothing.
+    ///
+    /// # Errors
+    /// An unreachable cluster, a missing permission to read, Helm or kubectl not installed.
+    pub(crate) fn observe(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Self> {
+        let desired = query.release;
+        let mut live = query.fetch(tools, desired)?;
+        require_plausible_size(&live)?;
+
+        // Pods and claims are read by name, and the profile didn't have all the names.
+        if live.size() > desired.profile.replicas {
+            live = query.fetch(tools, live.release())?;
+        }
+
+        if live.storage_class.is_missing() {
+            live.storage_class = volumes_of_class(tools, query)?;
+        }
+        if live.storage_class.is_missing() {
+            live.storage_classes = storage_classes(tools, &desired.target)?;
+        }
+
+        // These need a call only in the rare states in which they matter.
+        live.git_sync = git_sync::fetch(tools, &desired.target, &live)?;
+        live.rollback_may_scale = rollback_may_scale(tools, &live)?;
+        live.former_claims = former_claims(tools, &live)?;
+        Ok(live)
     }
-    if state.storage_class == Existence::Missing {
-        state.storage_classes = storage_classes(tools, &query.release.target)?;
-    }
-    Ok(state)
 }
 
-/// Fetches all objects with the release's label, also volumes of brokers beyond the profile's
-/// `replicas`.
-///
-/// # Errors
-/// As `fetch_state`.
-pub(crate) fn fetch_all_objects(
-    tools: &CommandRunner,
-    query: &StateQuery<'_>,
-) -> Result<ClusterState> {
-    let target = &query.release.target;
-    // Discovery has counted the brokers, and their objects may have no label in common.
-    if target.origin != Origin::Profile {
-        return fetch_state(tools, query);
-    }
-
-    let mut kinds = "statefulsets,pods,services,persistentvolumeclaims,secrets,leases".to_owned();
-    if target.has_operator {
-        kinds += &format!(",{}", operator::RESOURCE);
-    }
-    let state = query.fetch_with(tools, kubectl::list(target, &kinds))?;
-
-    // The list cannot contain the namespace, so its absence proves nothing.
-    Ok(ClusterState { namespace: Existence::Unknown, ..state })
-}
-
-/// Fetches the objects and the saved evidence of an outage in one call. Helm is not asked, because
-/// it does not know which broker stopped last. If the command changes something, another call
-/// checks the permissions.
-///
-/// # Errors
-/// As `fetch_state`.
-pub(crate) fn fetch_for_recovery(
-    tools: &CommandRunner,
-    query: &StateQuery<'_>,
-) -> Result<ClusterState> {
-    let mut calls = vec![query.outage_query()];
-    calls.extend(query.permission_check());
-    let replies =
-        tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
-    let [get, review @ ..] = replies.as_slice() else { return Ok(ClusterState::default()) };
-
-    let mut state = query.parse_objects(get)?;
-    if query.permissions.is_empty() && kubectl::items(get).is_empty() {
-        return Err(empty_answer().into());
-    }
-
-    state.denied = review.first().map(permissions::denied).unwrap_or_default();
-    state.baseline = query.baseline(&calls[..1], &replies)?;
-    Ok(state)
-}
-
-/// Fetches mqctl's ConfigMap if the StatefulSet is missing. A recovery or an upgrade may have saved
-/// the StatefulSet there and deleted it. A user without the permission to read it sees none.
-///
-/// # Errors
-/// An unreachable cluster, because it may hide an unfinished recovery.
-pub(crate) fn fetch_recovery_note(
-    tools: &CommandRunner,
-    query: &StateQuery<'_>,
-    state: &mut ClusterState,
-) -> Result<()> {
-    let has_remains = !state.claims.is_empty() || !state.pods.is_empty();
-    if state.stateful_set.is_none() && has_remains && state.evidence.is_none() {
-        state.evidence = if_permitted(evidence(tools, query.release))?;
-    }
-    Ok(())
-}
-
-/// Fetches what decides whether an interrupted upgrade may be rolled back: mqctl's ConfigMap, and
-/// the number of brokers in the revision before.
-///
-/// # Errors
-/// As `evidence`.
-pub(crate) fn fetch_interrupted_upgrade(
-    tools: &CommandRunner,
-    release: &Release,
-    state: &mut ClusterState,
-) -> Result<()> {
-    let Some(pending) = state.release.as_ref().filter(|release| release.is_interrupted_upgrade())
-    else {
+fn require_plausible_size(live: &Live) -> Result<(), Failure> {
+    let Some(set) = live.stateful_set.as_ref().filter(|set| set.replicas > MAX_BROKERS) else {
         return Ok(());
     };
 
+    let target = live.target();
+    let message = format!(
+        "StatefulSet `{}` has {} replicas, but mqctl manages at most {MAX_BROKERS} brokers",
+        target.stateful_set, set.replicas
+    );
+    let show = target.kubectl(&["describe", "statefulset", &target.stateful_set]);
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(show))
+}
+
+/// Whether the revision before an interrupted upgrade may have another number of brokers.
+fn rollback_may_scale(tools: &CommandRunner, live: &Live) -> Result<bool> {
+    let Some(pending) = live.release.get().filter(|release| release.is_interrupted_upgrade())
+    else {
+        return Ok(false);
+    };
+
     let previous = pending.revision.parse::<u64>().unwrap_or_default().saturating_sub(1);
-    let reply =
-        tools.run(&helm::manifest_of(&release.target, previous), &SecretStore::default())?;
+    let reply = tools.run(&helm::manifest_of(live.target(), previous), &SecretStore::default())?;
 
-    let before = replicas_in_manifest(&reply.stdout, release);
-    let live = state.stateful_set.as_ref().map(|set| u64::from(set.replicas));
-    let differs = live.zip(before).is_some_and(|(live, before)| live != before);
-
-    state.rollback_may_scale = !reply.success() || differs;
-    state.evidence = evidence(tools, release)?;
-    Ok(())
+    let before = replicas_in_manifest(&reply.stdout, live.release());
+    let now = live.stateful_set.as_ref().map(|set| u64::from(set.replicas));
+    let differs = now.zip(before).is_some_and(|(now, before)| now != before);
+    Ok(!reply.success() || differs)
 }
 
 /// The `replicas` of the object that runs the brokers: a StatefulSet or a RabbitmqCluster.
@@ -150,21 +98,14 @@ fn replicas_in_manifest(manifest: &str, release: &Release) -> Option<u64> {
     workload["spec"]["replicas"].as_u64()
 }
 
-/// Fetches the volume claims that another chart has left, if the release had brokers and the
-/// profile names none of its volumes. A user without the permission to list claims sees none.
-///
-/// # Errors
-/// An unreachable cluster.
-pub(crate) fn fetch_former_claims(
-    tools: &CommandRunner,
-    release: &Release,
-    state: &mut ClusterState,
-) -> Result<()> {
-    let Release { profile, target, names } = release;
-    let is_deleted = state.release.is_none() && state.stateful_set.is_none();
-    let had_brokers = state.secret_annotations.booted.is_some();
-    if !is_deleted || !had_brokers || !state.claims.is_empty() {
-        return Ok(());
+/// The volume claims that another chart has left, if the release had brokers and the profile names
+/// none of its volumes. A user without the permission to list claims sees none.
+fn former_claims(tools: &CommandRunner, live: &Live) -> Result<Vec<String>> {
+    let Release { profile, target, names } = live.release();
+    let is_deleted = live.release.is_missing() && live.stateful_set.is_none();
+    let had_brokers = live.secret_annotations.booted.is_some();
+    if !is_deleted || !had_brokers || !live.claims.is_empty() {
+        return Ok(Vec::new());
     }
 
     let list = kubectl::list_all(target, "persistentvolumeclaims");
@@ -175,18 +116,9 @@ pub(crate) fn fetch_former_claims(
         Some(_) => claim.match_indices('-').any(|(at, _)| names.is_broker_pod(&claim[at + 1..])),
         None => names.is_broker_volume(claim, names.claim_template()),
     };
-    state.former_claims = volume_claim::of_release(&claims, &target.release);
-    state.former_claims.retain(|claim| !is_own(claim));
-    Ok(())
-}
-
-/// Fetches mqctl's own ConfigMap, which contains the saved evidence of an outage or a saved
-/// StatefulSet.
-///
-/// # Errors
-/// An unreachable cluster, kubectl not installed, a missing permission to read the ConfigMap.
-pub(crate) fn evidence(tools: &CommandRunner, release: &Release) -> Result<Option<ConfigMap>> {
-    fetch_object(tools, &release.target, format!("configmap/{}", release.names.evidence))
+    let mut former = volume_claim::of_release(&claims, &target.release);
+    former.retain(|claim| !is_own(claim));
+    Ok(former)
 }
 
 /// Fetches the secrets in mqctl's own Secret. Returns nothing if it does not exist or the user may
@@ -216,7 +148,11 @@ fn volumes_of_class(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Exi
     let volumes = kubectl::items(&reply);
     let classes = volumes.iter().filter_map(objects::class_of_available_volume);
     let available = classes.filter(|class| Some(*class) == query.storage_class).count();
-    Ok(if available >= profile.replicas as usize { Existence::Present } else { Existence::Missing })
+    Ok(if available >= profile.replicas as usize {
+        Existence::Present(())
+    } else {
+        Existence::Missing
+    })
 }
 
 /// Fetches the names of all StorageClasses for an error message. Returns nothing if they cannot be

@@ -9,10 +9,11 @@ use crate::kube::kubectl::Permission;
 use crate::kube::op::{Needs, Op};
 use crate::kube::permissions;
 use crate::kube::target::Target;
+use crate::release::live::Live;
 use crate::release::permissions::{
     INSTALL_PERMISSIONS, OPERATOR_PERMISSIONS, RECREATE_PERMISSIONS, RESTART_PERMISSIONS,
 };
-use crate::release::state::ClusterState;
+use crate::release::state::{ClusterState, Existence};
 use crate::text::Text;
 
 /// Checks what every change needs that creates objects. The permissions to recreate a StatefulSet
@@ -33,6 +34,18 @@ pub(crate) fn require_can_change(state: &ClusterState, target: &Target) -> Resul
 pub(crate) fn require_can_rotate(state: &ClusterState, target: &Target) -> Result<()> {
     require_active_namespace(state, target)?;
     refuse_without(state, target, |permission| !is_one_of(&RESTART_PERMISSIONS, permission))
+}
+
+/// Refuses to go on without mqctl's ConfigMap, because it may have the only copy of the
+/// StatefulSet.
+///
+/// # Errors
+/// The user may not read it.
+pub(crate) fn require_saved_notes(live: &Live) -> Result<()> {
+    if !matches!(live.evidence, Existence::Unknown) {
+        return Ok(());
+    }
+    Err(not_permitted(live.target(), &["get configmaps"]).into())
 }
 
 /// Checks that no permission is missing. The error names all that are.
@@ -110,7 +123,10 @@ fn refuse_without(
     if missing.is_empty() {
         return Ok(());
     }
+    Err(not_permitted(target, &missing).into())
+}
 
+fn not_permitted(target: &Target, missing: &[&str]) -> Failure {
     let text = format!("not permitted in namespace `{}`: {}", target.namespace, missing.join(", "));
     let mut failure = Failure::before_changes(ErrorKind::PermissionDenied, text)
         .hint(target.kubectl(&["auth", "can-i", "--list"]))
@@ -120,7 +136,7 @@ fn refuse_without(
         let setting = Text::setting("values: {networkPolicy: {enabled: false}}");
         failure = failure.hint(setting.comment("in the profile"));
     }
-    Err(failure.into())
+    failure
 }
 
 /// `description` is a text such as `create statefulsets`.

@@ -1,59 +1,103 @@
 //! The calls that read a release, and how their replies become its state.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 
 use crate::helm;
 use crate::kube::kubectl::{self, Permission};
-use crate::kube::{operator, permissions};
+use crate::kube::{objects, operator, permissions};
 use crate::profile::Release;
+use crate::release::live::Live;
 use crate::release::permissions::{LEASE_PERMISSIONS, OPERATOR_PERMISSIONS};
-use crate::release::readable::require_whole;
+use crate::release::readable::{empty_answer, require_whole};
 use crate::release::state::backup::BackupJob;
 use crate::release::state::operator::not_installed;
 use crate::release::state::{Baseline, ClusterState, Existence};
-use crate::system::machine;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 use crate::system::secret::SecretStore;
 
 /// How kubectl names the objects whose read may be refused. Namespaces and StorageClasses are
 /// cluster-wide: many users may not read them, and mqctl can work without them. A command that
-/// changes nothing needs neither Lease nor `CronJob`. For all other commands the permission check
-/// names what is missing.
-const OPTIONAL_OBJECTS: [&str; 4] = [
+/// changes nothing needs neither Lease nor `CronJob`, and few need the `ConfigMaps`. For all other
+/// commands the permission check names what is missing.
+const OPTIONAL_OBJECTS: [&str; 5] = [
+    "configmaps \"",
     "cronjobs.batch \"",
     "namespaces \"",
     "storageclasses.storage.k8s.io \"",
     "leases.coordination.k8s.io ",
 ];
 
-/// The release whose state is fetched, and the permissions to check.
+/// The release to observe, and the permissions to check.
+#[derive(Clone, Copy)]
 pub(crate) struct StateQuery<'a> {
     pub(crate) release: &'a Release,
     pub(crate) storage_class: Option<&'a str>,
     /// The permissions that the plan needs in addition to those for the Lease. Empty if the command
     /// changes nothing.
     pub(crate) permissions: &'a [Permission],
+    /// Recoveries and scheduled backups must work without Helm, and without access to its records.
+    pub(crate) asks_helm: bool,
+    /// Also finds what the release no longer uses, such as the volumes of removed brokers. This
+    /// needs the permission to list.
+    pub(crate) lists_leftovers: bool,
+    /// Also counts members that were scaled away by hand as brokers of the release.
+    pub(crate) counts_absent_members: bool,
 }
 
 impl<'a> StateQuery<'a> {
     pub(crate) fn new(release: &'a Release, permissions: &'a [Permission]) -> Self {
-        Self { release, storage_class: None, permissions }
+        Self {
+            release,
+            storage_class: None,
+            permissions,
+            asks_helm: true,
+            lists_leftovers: false,
+            counts_absent_members: false,
+        }
     }
 
-    /// The calls that fetch the state. Helm lists the release, and one `kubectl get` reads all
-    /// objects by their names. If the command changes something, another call checks the
-    /// permissions.
-    pub(crate) fn calls(&self) -> Vec<CommandSpec> {
-        self.calls_with(self.usual_query())
-    }
+    /// Makes all calls in parallel. `named` has the names of the pods and claims to read.
+    pub(super) fn fetch(&self, tools: &CommandRunner, named: &Release) -> Result<Live> {
+        let Release { target, names, .. } = named;
+        let by_name = StateQuery { release: named, ..*self };
 
-    fn calls_with(&self, get: CommandSpec) -> Vec<CommandSpec> {
-        let mut calls = vec![helm::list(&self.release.target), get];
+        let mut calls = vec![by_name.get()];
+        if self.lists_leftovers {
+            calls.push(kubectl::list(target, "pods,persistentvolumeclaims,secrets"));
+        }
+        let gets = calls.len();
+        if self.asks_helm {
+            calls.push(helm::list(target));
+        }
+        let reads = calls.len();
         calls.extend(self.permission_check());
-        calls
+
+        let replies = tools.run_all(&calls, &SecretStore::default());
+        let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+
+        let mut state = by_name.parse_objects(&replies[0], &replies[1..gets])?;
+        if let [list] = &replies[gets..reads] {
+            state.release = Existence::read(helm::read_list(list)?);
+        } else if self.permissions.is_empty() && kubectl::items(&replies[0]).is_empty() {
+            // No other answer confirms that the cluster was reached.
+            return Err(empty_answer().into());
+        }
+
+        // If the API server does not answer the permission check, nothing counts as denied. The
+        // call that lacks a permission then fails with its own error.
+        state.denied = replies.get(reads).map(permissions::denied).unwrap_or_default();
+        state.baseline = Baseline::new(named.name(), names, &calls[..reads], &replies)?;
+
+        Ok(if self.counts_absent_members {
+            Live::with_all_members(self.release, state)
+        } else {
+            Live::new(self.release, state)
+        })
     }
 
-    pub(super) fn permission_check(&self) -> Option<CommandSpec> {
+    fn permission_check(&self) -> Option<CommandSpec> {
         if self.permissions.is_empty() {
             return None;
         }
@@ -66,23 +110,8 @@ impl<'a> StateQuery<'a> {
         Some(permissions::access_reviews(&self.release.target, &needed))
     }
 
-    pub(super) fn usual_query(&self) -> CommandSpec {
-        kubectl::get(&self.release.target, &self.objects())
-    }
-
-    /// The call that reads the usual objects, the saved evidence of an outage, the start gate's
-    /// ConfigMap and helper pods.
-    pub(crate) fn outage_query(&self) -> CommandSpec {
-        let Release { target, names, .. } = self.release;
-
-        let mut objects = self.objects();
-        objects.push(format!("configmap/{}", names.evidence));
-        objects.push(format!("configmap/{}", names.start_gate));
-        objects.extend(names.volume_readers.iter().map(|name| format!("pod/{name}")));
-        kubectl::get(target, &objects)
-    }
-
-    fn objects(&self) -> Vec<String> {
+    /// The call that reads all objects of the release by their names.
+    pub(crate) fn get(&self) -> CommandSpec {
         let Release { profile, target, names } = self.release;
 
         let workload = if profile.is_deployment() { "deployment" } else { "statefulset" };
@@ -102,6 +131,10 @@ impl<'a> StateQuery<'a> {
         objects.extend(names.pods.iter().map(|name| format!("pod/{name}")));
         objects.extend(names.claims.iter().map(|name| format!("persistentvolumeclaim/{name}")));
 
+        objects.push(format!("configmap/{}", names.evidence));
+        objects.push(format!("configmap/{}", names.start_gate));
+        objects.extend(names.volume_readers.iter().map(|name| format!("pod/{name}")));
+
         if let Some(name) = profile.tls_secret() {
             objects.push(format!("secret/{name}"));
         }
@@ -120,71 +153,44 @@ impl<'a> StateQuery<'a> {
         if let Some(name) = self.storage_class {
             objects.push(format!("storageclass/{name}"));
         }
-        objects
+        kubectl::get(target, &objects)
     }
 
-    /// Fetches the Helm release, the objects that `get` reads, and the permissions.
-    pub(super) fn fetch_with(
+    /// Reads the state from the reply to [`Self::get`], and from lists of further objects.
+    pub(crate) fn parse_objects(
         &self,
-        tools: &CommandRunner,
-        get: CommandSpec,
+        get: &CommandOutput,
+        lists: &[CommandOutput],
     ) -> Result<ClusterState> {
-        let calls = self.calls_with(get);
-        let replies = tools.run_all(&calls, &SecretStore::default());
-        let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
-
-        let mut state = self.parse_replies(&replies)?;
-        state.baseline = self.baseline(&calls[..2], &replies)?;
-        Ok(state)
-    }
-
-    /// `reads` are the calls without the permission check.
-    pub(super) fn baseline(
-        &self,
-        reads: &[CommandSpec],
-        replies: &[CommandOutput],
-    ) -> Result<Baseline> {
-        Baseline::new(self.release.name(), &self.release.names, reads, replies)
-    }
-
-    /// Reads the state from the replies, which are in the order of `calls`.
-    pub(crate) fn parse_replies(&self, replies: &[CommandOutput]) -> Result<ClusterState> {
-        let [list, get, review @ ..] = replies else { return Ok(ClusterState::default()) };
-        let mut state = self.parse_objects(get)?;
-        state.release = helm::read_list(list)?;
-
-        // If the API server does not answer the permission check, nothing counts as denied. The
-        // call that lacks a permission then fails with its own error.
-        if let Some(review) = review.first() {
-            state.denied = permissions::denied(review);
-        }
-        Ok(state)
-    }
-
-    /// Reads the state from the reply to `kubectl get` alone.
-    pub(crate) fn parse_objects(&self, get: &CommandOutput) -> Result<ClusterState> {
         if operator::is_missing(&get.stderr) {
             return Err(not_installed(&self.release.profile).into());
         }
         require_readable(get)?;
-        let mut state = ClusterState::from_objects(&kubectl::items(get), &self.release.names)?;
+
+        let mut found = kubectl::items(get);
+        for list in lists {
+            require_readable(list)?;
+            found.extend(kubectl::items(list));
+        }
+        let mut seen = BTreeSet::new();
+        found.retain(|it| seen.insert([objects::kind(it), objects::name(it)].map(str::to_owned)));
+        let mut state = ClusterState::from_objects(&found, &self.release.names)?;
 
         if let Some(lease) = &mut state.lease {
-            // This process leaves its own Lease behind if it plans again after it has taken over
-            // that of a dead one.
-            lease.is_expired =
-                machine::has_exited(&lease.process) || machine::is_current(&lease.process);
+            lease.is_expired = lease.has_no_holder();
         }
 
         // An object that the answer lacks is missing only if the user may read it.
-        let is_missing = |existence, kind: &str| {
-            existence != Existence::Present && !get.stderr.contains(&format!("{kind} \""))
-        };
-        if is_missing(state.namespace, "namespaces") {
+        let may_read = |kind: &str| !get.stderr.contains(&format!("{kind} \""));
+        if !state.namespace.is_present() && may_read("namespaces") {
             state.namespace = Existence::Missing;
         }
+        if !state.evidence.is_present() && may_read("configmaps") {
+            state.evidence = Existence::Missing;
+        }
         if self.storage_class.is_some()
-            && is_missing(state.storage_class, "storageclasses.storage.k8s.io")
+            && !state.storage_class.is_present()
+            && may_read("storageclasses.storage.k8s.io")
         {
             state.storage_class = Existence::Missing;
         }

@@ -45,22 +45,24 @@ impl ClusterState {
             }
             rabbitmq_cluster::KIND => self.rabbitmq_cluster = Some(objects::read(object)?),
             "Pod" if names.volume_readers.iter().any(|reader| name == reader) => {
-                self.leftover_readers.push(name.to_owned());
+                self.helper_pods.push(name.to_owned());
             }
             "Pod" if names.is_broker_pod(name) => {
                 self.add_pod(BrokerPod::read(object, &names.container)?);
             }
             "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
             "ConfigMap" if name == names.start_gate => self.pods_held_back = true,
-            "ConfigMap" if name == names.evidence => self.evidence = Some(objects::read(object)?),
+            "ConfigMap" if name == names.evidence => {
+                self.evidence = Existence::Present(objects::read(object)?);
+            }
             "Service" => self.add_service(objects::read(object)?, names),
             "Secret" => self.add_secret(object, names)?,
             "Lease" if name == names.lease => self.lease = Some(objects::read(object)?),
             "Namespace" => {
-                self.namespace = Existence::Present;
+                self.namespace = Existence::Present(());
                 self.namespace_deletion = objects::read::<Namespace>(object)?.deletion_blockers();
             }
-            "StorageClass" => self.storage_class = Existence::Present,
+            "StorageClass" => self.storage_class = Existence::Present(()),
             "CronJob" => self.backup_job = Some(objects::read(object)?),
             "Event" => self.events.push(objects::read(object)?),
             _ => {}

@@ -50,25 +50,21 @@ mod tests;
 mod unfinished;
 pub(crate) mod volume_claim;
 
-/// Everything that a command has fetched about one release.
+/// The objects of one release, at one moment.
 ///
-/// No command fills all fields, and a field that was not read looks like an object that is absent.
-/// The fields are therefore grouped by the function that fills them. The queries are those of
-/// `observe`: *by name* (`fetch_state`), *for an outage* (`fetch_for_recovery`, `doctor`), which
-/// adds further names, and *by label* (`fetch_all_objects`).
+/// An observation always reads all of them. If a read may be skipped or refused, its field is an
+/// [`Existence`], so that it can't be mistaken for a missing object.
 #[derive(Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct ClusterState {
-    // `from_objects` fills these after every query.
     pub stateful_set: Option<BrokerSet>,
     /// Only releases with `chart: operator` have one.
     pub rabbitmq_cluster: Option<RabbitmqCluster>,
-    /// The pods of the brokers. Only the query by label finds those beyond the profile's
-    /// `replicas`.
+    /// The pods of all brokers that the release has or that its profile asks for.
     pub pods: Vec<BrokerPod>,
     /// The addresses of the Kubernetes nodes that `pods` run on.
     pub nodes: Vec<String>,
-    /// The volume claims of the brokers, with the same limit as `pods`.
+    /// The volume claims of the same brokers.
     pub claims: Vec<VolumeClaim>,
     /// The names of the chart's Services.
     pub services: Vec<String>,
@@ -87,9 +83,9 @@ pub struct ClusterState {
     pub secret: Option<SecretStore>,
     /// The metadata of mqctl's own Secret.
     pub secret_annotations: SecretAnnotations,
-    /// The secret values of the chart. A query by name reads them only if the profile has some.
+    /// The secret values of the chart. They are read only if the profile has some.
     pub secret_values: SecretValues,
-    /// The generated passwords of `users`. A query by name reads them only if the profile has some.
+    /// The generated passwords of `users`. They are read only if the profile has some.
     pub user_passwords: Option<SecretValues>,
     /// The secrets that the release had before its present ones.
     pub retired: RetiredSecrets,
@@ -100,55 +96,43 @@ pub struct ClusterState {
     pub lease: Option<Lease>,
     /// Whether the platform assigns the user ids of a namespace and refuses all others.
     pub assigns_users: bool,
-
-    // `from_objects` fills these after a query by name or for an outage.
-    /// The query by label does not read the namespace, and leaves `Missing` here.
     pub namespace: Existence,
     /// What the deletion of the namespace waits for, as Kubernetes reports it; `None` if it is not
     /// being deleted.
     pub namespace_deletion: Option<String>,
-    /// It is `Unknown` unless the query names a StorageClass.
+    /// `Unknown` unless the query names a StorageClass.
     pub storage_class: Existence,
+    /// The StorageClasses that exist, if the requested one is missing.
+    pub storage_classes: Option<Vec<String>>,
     /// It is read only if the profile has a schedule.
     pub backup_job: Option<backup::BackupJob>,
-
-    // `from_objects` fills these after a query for an outage.
-    /// mqctl's own ConfigMap with the saved evidence of an outage. `fetch_recovery_note` and
-    /// `fetch_interrupted_upgrade` read it too, if it can matter to them.
-    pub evidence: Option<ConfigMap>,
+    /// mqctl's own ConfigMap, with the saved evidence of an outage or a saved StatefulSet.
+    pub evidence: Existence<ConfigMap>,
     /// Whether the start gate holds pods back.
     pub pods_held_back: bool,
-    /// Helper pods that read volumes for an earlier mqctl process. They remained because it was
-    /// killed.
-    pub leftover_readers: Vec<String>,
-
-    // `from_objects` fills this after a query by label.
-    /// The Secrets with copies of Helm's release records, which mqctl made before it repaired them.
+    /// The helper pods that exist. They may belong to another mqctl process that is still running.
+    pub helper_pods: Vec<String>,
+    /// The Secrets with copies of Helm's release records. They count as leftovers.
     pub copies: Vec<String>,
+    /// The claims that a deleted release had with another chart.
+    pub former_claims: Vec<String>,
+    /// The Argo CD or Flux object that would undo changes of the StatefulSet.
+    pub git_sync: Option<GitSync>,
 
-    // `observe` fills these from the calls that run beside the query.
-    /// From `helm list`, which `fetch_for_recovery` does not run.
-    pub release: Option<HelmRelease>,
+    /// `Unknown` if the query has left Helm out, or if `status` or `doctor` couldn't ask it.
+    pub release: Existence<HelmRelease>,
+    /// Whether a rollback of an interrupted upgrade may change the number of brokers.
+    pub rollback_may_scale: bool,
     /// The permissions of the query that the user lacks, such as `create statefulsets`. It is also
     /// empty if the API server did not answer.
     pub denied: Vec<String>,
     /// Tells later whether the release is still in this state. `status` and `doctor` record none.
     pub baseline: Baseline,
 
-    // Each of these needs a call of its own.
-    /// The StorageClasses that exist. `fetch_state` lists them if the requested one is missing.
-    pub storage_classes: Option<Vec<String>>,
-    /// The claims that the release had with another chart. From `fetch_former_claims`, before a new
-    /// installation.
-    pub former_claims: Vec<String>,
-    /// Whether a rollback of an interrupted upgrade may change the number of brokers. From
-    /// `fetch_interrupted_upgrade`.
-    pub rollback_may_scale: bool,
+    // No operation depends on these. Each belongs to the commands that fill it.
     /// The state of the profile's `users`. From `users::fetch`, for `install`, `upgrade`, `plan`
     /// and `rebuild`.
     pub users: Option<UserState>,
-    /// From `fetch_git_sync`, for the commands that stop or start brokers.
-    pub git_sync: Option<GitSync>,
     /// A release record that Helm cannot use. Only `doctor` looks for it.
     pub unusable_record: Option<UnusableRecord>,
     /// The events of the namespace and of the nodes. Only `doctor` fetches them, and only if a pod
@@ -158,19 +142,42 @@ pub struct ClusterState {
     pub restored_annotations: Option<BTreeMap<String, String>>,
 }
 
-/// Whether an object exists. `Unknown` if the user lacks the permission to read it.
+/// Whether an object exists, and its content if that matters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Existence {
-    Present,
+pub enum Existence<T = ()> {
+    Present(T),
     Missing,
+    /// It wasn't read, for example because the user lacks the permission.
     #[default]
     Unknown,
+}
+
+impl<T> Existence<T> {
+    /// The result of a read that has succeeded.
+    pub fn read(found: Option<T>) -> Self {
+        found.map_or(Self::Missing, Self::Present)
+    }
+
+    pub fn get(&self) -> Option<&T> {
+        match self {
+            Self::Present(object) => Some(object),
+            Self::Missing | Self::Unknown => None,
+        }
+    }
+
+    pub fn is_present(&self) -> bool {
+        matches!(self, Self::Present(_))
+    }
+
+    pub fn is_missing(&self) -> bool {
+        matches!(self, Self::Missing)
+    }
 }
 
 impl ClusterState {
     /// Whether the release is installed, and has no broker or one that is not ready.
     pub(crate) fn is_outage(&self) -> bool {
-        self.release.is_some() && self.ready().count() < self.pods.len().max(1)
+        self.release.is_present() && self.ready().count() < self.pods.len().max(1)
     }
 
     pub fn stateful_set_spec(&self) -> Option<&StatefulSetSpec> {
@@ -194,7 +201,7 @@ impl ClusterState {
     /// The chart that installed the release, if it is not the profile's chart. A Helm record that
     /// names no chart is ignored.
     pub(crate) fn foreign_chart(&self, profile: &Profile) -> Option<&str> {
-        let chart = self.release.as_ref().filter(|_| profile.discovered.is_none())?.chart.as_str();
+        let chart = self.release.get().filter(|_| profile.discovered.is_none())?.chart.as_str();
         (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
     }
 
@@ -221,7 +228,7 @@ impl ClusterState {
             return Some(strategy.clone());
         }
 
-        let note = RecoveryInProgress::read(self.evidence.as_ref()?)?;
+        let note = RecoveryInProgress::read(self.evidence.get()?)?;
         Some(note.strategy.word().to_owned())
     }
 
@@ -301,8 +308,7 @@ impl ClusterState {
     fn never_ran(&self) -> bool {
         let Some(set) = &self.stateful_set else { return false };
 
-        let is_first_revision =
-            self.release.as_ref().is_some_and(|release| release.revision == "1");
+        let is_first_revision = self.release.get().is_some_and(|release| release.revision == "1");
         let has_new_volumes =
             self.claims.iter().all(|claim| claim.metadata.creation_timestamp >= set.created);
         let lacks_image = self

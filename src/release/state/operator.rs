@@ -29,7 +29,7 @@ impl ClusterState {
 
     /// Whether the RabbitmqCluster exists without a Helm release.
     pub(crate) fn needs_adoption(&self) -> bool {
-        self.has_rabbitmq_cluster() && self.release.is_none()
+        self.has_rabbitmq_cluster() && self.release.is_missing()
     }
 
     /// Whether the operator has stopped the brokers. It has then written a configuration with which

@@ -1,8 +1,8 @@
 //! The state of a release during a rebuild.
 
-use std::mem::take;
+use std::mem::{replace, take};
 
-use super::ClusterState;
+use super::{ClusterState, Existence};
 use crate::kube::rebuild_note::RebuildNote;
 
 impl ClusterState {
@@ -11,18 +11,17 @@ impl ClusterState {
         RebuildNote::parse(self.secret_annotations.rebuild.as_deref()?)
     }
 
-    /// Takes out the objects that a rebuild deletes. What remains is the state that its
-    /// installation will find.
-    pub(crate) fn take_release(&mut self, note: &RebuildNote, tag: &str) -> Self {
+    /// See [`crate::release::live::Live::take_release`].
+    pub(in crate::release) fn take_objects(&mut self, note: &RebuildNote, tag: &str) -> Self {
         self.secret_annotations.rebuild = Some(note.to_string());
         self.secret_annotations.booted = None;
         // New volumes take any version.
         self.secret_annotations.tag.take_if(|old| old != tag);
-        self.evidence = None;
+        self.evidence = Existence::Missing;
         self.services.clear();
 
         Self {
-            release: self.release.take(),
+            release: replace(&mut self.release, Existence::Missing),
             stateful_set: self.stateful_set.take(),
             pods: take(&mut self.pods),
             claims: take(&mut self.claims),

@@ -54,7 +54,7 @@ fn without_image() -> ClusterState {
     pod.state = PodState::ImagePullFailed("not found".to_owned());
     let release = json!({"revision": "1", "status": "deployed", "chart": "c", "updated": ""});
     ClusterState {
-        release: serde_json::from_value(release).unwrap(),
+        release: Existence::Present(serde_json::from_value(release).unwrap()),
         stateful_set: Some(BrokerSet::read(&set).unwrap()),
         claims: vec![objects::read(&claim).unwrap()],
         pods: vec![pod],

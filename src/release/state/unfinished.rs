@@ -92,10 +92,10 @@ impl ClusterState {
 
     /// The StatefulSet that an upgrade has saved and deleted, if Helm has not created the new one.
     pub(crate) fn awaits_stateful_set(&self) -> Option<Value> {
-        if self.stateful_set.is_some() || self.release.is_none() {
+        if self.stateful_set.is_some() || !self.release.is_present() {
             return None;
         }
-        recovery_note::saved_statefulset(self.evidence.as_ref()?)
+        recovery_note::saved_statefulset(self.evidence.get()?)
     }
 }
 

@@ -60,6 +60,11 @@ fn with_manifest(pointer: &str, value: Value) -> World {
     world
 }
 
+/// A running release with one backup.
+pub fn restorable() -> World {
+    with_manifest("/format", json!(1))
+}
+
 #[track_caller]
 fn assert_refused(world: &World, args: &[&str], words: &str) {
     let run = world.run(args);
@@ -106,7 +111,7 @@ fn refuses_a_restore_that_cannot_work() {
         assert_refused(&with_manifest(pointer, value), &[&RESTORE[..], &[ID]].concat(), words);
     }
 
-    let world = with_manifest("/format", json!(1));
+    let world = restorable();
     assert_refused(&world, &RESTORE, "from another installation");
     world.profile("prodmq", &format!("{PROFILE}{SETTINGS}values: {{nodeNames: full}}\n"));
     assert_refused(&world, &RESTORE, "nodeNames: portable");
@@ -114,7 +119,7 @@ fn refuses_a_restore_that_cannot_work() {
 
 #[test]
 fn a_backup_without_an_archive_is_not_listed() {
-    let world = with_manifest("/format", json!(1));
+    let world = restorable();
     world.remove(&format!("work/backups/rabbitmq/prodmq/{ID}/prodmq-1.tar"));
 
     let run = world.run(&["backup", "list"]).assert_exit(1);
@@ -123,7 +128,7 @@ fn a_backup_without_an_archive_is_not_listed() {
 
 #[test]
 fn keeps_the_backups_of_another_installation() {
-    let world = with_manifest("/format", json!(1));
+    let world = restorable();
     let plan = world.run(&[&CREATE[..], &["--keep=1", "--dry-run"]].concat()).assert_exit(0).stdout;
     assert!(!plan.contains(ID), "{plan}");
     assert_eq!(world.run(&["backup", "list", "-o", "json"]).json()["backups"][0]["id"], ID);
@@ -132,7 +137,7 @@ fn keeps_the_backups_of_another_installation() {
 #[test]
 fn a_damaged_backup_does_not_count_as_kept() {
     const NEWER: &str = "2026-01-02T02-00-00Z";
-    let world = with_manifest("/format", json!(1));
+    let world = restorable();
     let folder = "work/backups/rabbitmq/prodmq";
     world.write(&format!("{folder}/{ID}/origin-"), "");
     std::fs::create_dir(world.path(&format!("{folder}/{NEWER}"))).unwrap();

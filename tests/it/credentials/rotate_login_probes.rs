@@ -37,6 +37,10 @@ fn runs(chart: &str, version: &str, more: &str) -> World {
     world
 }
 
+pub fn with_bitnami() -> World {
+    runs("bitnami", "16.0.16", "")
+}
+
 /// The pods take the password from this Secret, and their probes log in with it.
 pub fn set_with(secret: &str) -> Value {
     let mut set = probed_by(

@@ -12,7 +12,7 @@ use mqctl::kube::target;
 use mqctl::kube::target::Target;
 use mqctl::profile::Profile;
 use mqctl::profile::Release;
-use mqctl::release::state::ClusterState;
+use mqctl::release::state::{ClusterState, Existence};
 use mqctl::release::verdict::FailedRead;
 use mqctl::system::secret::SecretStore;
 use mqctl::system::timestamp::Timestamp;
@@ -115,7 +115,7 @@ impl Scenario {
             failed: Vec::new(),
             probes: self.probes.iter().take(self.replicas).map(|text| Some(said(text))).collect(),
         };
-        let release = serde_json::from_value(self.release.clone()).ok();
+        let release = Existence::read(serde_json::from_value(self.release.clone()).ok());
         let state =
             ClusterState { release, ..ClusterState::from_objects(&objects, &names).unwrap() };
         let target = Target {

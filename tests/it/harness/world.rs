@@ -157,6 +157,20 @@ impl World {
         self.add_rule(pattern, Some(reply(code, stdout, stderr)), None);
     }
 
+    /// Like `respond`, but it takes precedence over earlier rules for the same pattern.
+    pub fn respond_first(&self, pattern: &str, stdout: &str) {
+        for (file, bytes) in self.files_below("rules") {
+            let rule: Rule = serde_json::from_slice(&bytes).unwrap();
+            if rule.pattern == pattern {
+                self.write(
+                    &file,
+                    &serde_json::to_string(&Rule { times: Some(0), ..rule }).unwrap(),
+                );
+            }
+        }
+        self.respond(pattern, 0, stdout, "");
+    }
+
     /// Sets what a function in a broker returns.
     pub fn answer(&self, pattern: &str, result: &Value) {
         self.respond(pattern, 0, &format!("mqctl {result}"), "");

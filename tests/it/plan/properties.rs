@@ -16,6 +16,7 @@ use mqctl::kube::target::Target;
 use mqctl::profile;
 use mqctl::profile::{Profile, Release};
 use mqctl::release::credentials::{CredentialOrigin, ResolvedCredentials};
+use mqctl::release::live::Live;
 use mqctl::release::state::{BrokerSet, ClusterState, Existence};
 use mqctl::system::process::{CommandSpec, Program};
 use mqctl::system::secret::{SecretKind, SecretStore};
@@ -69,10 +70,10 @@ impl Made {
             .unwrap()
         };
         ClusterState {
-            release: self.release.map(release),
+            release: Existence::read(self.release.map(release)),
             stateful_set: self.set.map(|(replicas, ready)| set(replicas, ready, None)),
             claims: (0..self.claims).map(claim).collect(),
-            namespace: if self.namespace { Existence::Present } else { Existence::Missing },
+            namespace: if self.namespace { Existence::Present(()) } else { Existence::Missing },
             secret: self.in_cluster.then(secrets),
             ..ClusterState::default()
         }
@@ -97,7 +98,7 @@ impl Made {
 
     /// Returns the plan or the error.
     fn install(&self) -> Result<Plan, String> {
-        planned(&self.profile(), &self.state(), &self.found())
+        planned(&self.profile(), self.state(), &self.found())
     }
 
     /// Returns all possible plans for this state.
@@ -106,12 +107,8 @@ impl Made {
     }
 
     fn delete(&self) -> Plan {
-        delete::planner::delete(
-            &Release::new(self.profile(), target()),
-            &self.state(),
-            self.purge,
-            LIMIT,
-        )
+        let live = Live::new(&Release::new(self.profile(), target()), self.state());
+        delete::planner::delete(&live, self.purge, LIMIT).unwrap()
     }
 }
 
@@ -170,13 +167,14 @@ fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> BrokerSet {
 
 fn planned(
     profile: &Profile,
-    state: &ClusterState,
+    state: ClusterState,
     found: &ResolvedCredentials,
 ) -> Result<Plan, String> {
     let chart = mqctl::helm::ChartSource { reference: "/chart".into(), version: None };
+    let release = &Release::new(profile.clone(), target());
     let given = ReleaseChange {
-        release: &Release::new(profile.clone(), target()),
-        state,
+        release,
+        state: &Live::new(release, state),
         credentials: found,
         chart,
         timeout: LIMIT,
@@ -198,10 +196,10 @@ fn installed(profile: &Profile) -> ClusterState {
     let digest = values["annotations"]["mqctl/values"].as_str().map(str::to_owned);
     let replicas = profile.replicas;
     let mut state = ClusterState {
-        release: Some(release("deployed")),
+        release: Existence::Present(release("deployed")),
         stateful_set: Some(set(replicas, replicas, digest)),
         services: profile.names().services,
-        namespace: Existence::Present,
+        namespace: Existence::Present(()),
         ..ClusterState::default()
     };
     state.secret_annotations.tag = Some(profile.image.tag.clone());
@@ -243,7 +241,7 @@ proptest! {
     fn second_plan_changes_nothing(made in made()) {
         let profile = made.profile();
         let found = ResolvedCredentials { in_cluster: true, ..Made { origins: [1, 1], ..made }.found() };
-        let again = planned(&profile, &installed(&profile), &found).map_err(TestCaseError::fail)?;
+        let again = planned(&profile, installed(&profile), &found).map_err(TestCaseError::fail)?;
         // The brokers were not asked here: only that is left to do.
         prop_assert!(!again.changes(), "{}", again.page());
     }

@@ -36,12 +36,15 @@ pub const AUTO: [&str; 5] = ["recover", "prodmq", "--strategy", "auto", "--yes"]
 /// Returns the StatefulSet of the built-in chart or of a chart with ordered pods.
 pub fn stateful_set(policy: &str, gate: bool) -> Value {
     let gate = if gate { json!([{"name": "start-gate"}]) } else { json!([]) };
+    let mount = json!({"name": "data", "mountPath": "/var/lib/rabbitmq"});
+    // Each chart has another name for its claim template, so this volume has none.
+    let volume = json!({"name": "data", "hostPath": {"path": "/data"}});
     json!({
         "apiVersion": "apps/v1", "kind": "StatefulSet",
         "metadata": {"annotations": {"mqctl/values": "d"}, "generation": 1, "name": "prodmq", "uid": "u7"},
         "spec": {
             "podManagementPolicy": policy, "replicas": 3,
-            "template": {"spec": {"containers": [{"name": "rabbitmq", "image": "rabbitmq:4.0.5-management"}], "initContainers": gate}},
+            "template": {"spec": {"containers": [{"name": "rabbitmq", "image": "rabbitmq:4.0.5-management", "volumeMounts": [mount]}], "initContainers": gate, "volumes": [volume]}},
             "updateStrategy": {"type": "RollingUpdate"},
         },
         "status": {"observedGeneration": 1, "updatedReplicas": 3, "readyReplicas": 0},

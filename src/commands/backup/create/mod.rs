@@ -1,31 +1,30 @@
 //! `mqctl backup create NAME`
 
-use std::slice;
-
 use anyhow::Result;
 use clap::Args;
 
 use super::RepositoryArgs;
 use super::counts::Census;
 use super::manifest::{BrokerCopy, FORMAT, Manifest};
-use super::offline::{self, Offline};
 use super::repository::{Backup, Entry, Repository};
-use crate::commands::deploy::preconditions::{refusal, require_running_set, unread_queues};
-use crate::commands::lifecycle::restart::fetch_queues;
+use super::volumes::{self, Volumes};
 use crate::context::Context;
 use crate::engine::{Plan, lease};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::operation_record::OperationKind;
-use crate::profile::{Profile, Release, record};
+use crate::operations::offline::Offline;
+use crate::profile::{Release, record};
 use crate::rabbitmq::broker::{self, Function};
-use crate::release::observe::{
-    StateQuery, fetch_for_recovery, fetch_git_sync, require_permissions_for,
-};
+use crate::release::live::Live;
+use crate::release::observe::require_saved_notes;
+use crate::release::observe::{StateQuery, require_permissions_for};
 use crate::release::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
+use crate::release::queues::fetch_queues;
+use crate::release::refusals::{refusal, require_running_set, unread_queues};
 use crate::release::state::ClusterState;
-use crate::release::{credentials, discovery, lint};
+use crate::release::{credentials, discovery};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
 use crate::text::printable::one_line;
@@ -66,35 +65,34 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.place.name.as_deref())?;
     discovery::require_stateful_set(&release)?;
     context.require_kubectl()?;
-    let (mut release, mut state) = fetch(context, release)?;
+    let mut live = observe(context, &release)?;
 
     // This comes before the repository, whose problems must not keep a broker stopped.
-    let is_interrupted = state.recorded_operation() == Some(OperationKind::Backup);
+    let is_interrupted = live.recorded_operation() == Some(OperationKind::Backup);
     if args.abandon || (is_interrupted && context.globals.dry_run) {
-        return context
-            .run_plan(&start_again(context, &release, &state), &mut SecretStore::default());
+        return context.run_plan(&start_again(context, &live), &mut SecretStore::default());
     }
     if is_interrupted {
-        let plan = start_again(context, &release, &state);
+        let plan = start_again(context, &live);
         let exit_code = context.run_secondary_plan(&plan, &mut SecretStore::default())?;
         if exit_code != ExitCode::Success {
             return Ok(exit_code);
         }
-        (release, state) = fetch(context, release)?;
+        live = observe(context, &release)?;
     }
 
     let repository = args.place.open(context, &release)?;
-    let mut secrets = match state.secret.take() {
+    let mut secrets = match live.secret.take() {
         Some(in_cluster) => in_cluster,
         None => credentials::local_to_compare(context, &release.profile)?.secrets,
     };
-    let plan = plan(args, context, &release, &state, repository, &secrets)?;
+    let plan = plan(args, context, &live, repository, &secrets)?;
     let exit_code = context.run_plan(&plan, &mut secrets)?;
     if exit_code != ExitCode::Success {
         let abandon = mqctl!["backup", "create", release.profile.name, "--abandon"];
         let has_started = context.clean_up(|| {
-            let (release, state) = fetch(context, release.clone())?;
-            Ok(start_again(context, &release, &state))
+            let live = observe(context, &release)?;
+            Ok(start_again(context, &live))
         });
         if !has_started {
             output::print_warning(text!["a broker may still be stopped; start it: ", abandon]);
@@ -103,44 +101,33 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     Ok(exit_code)
 }
 
-/// Returns the release with as many brokers as it has, which the profile may not say. Helm is not
-/// asked, so a scheduled backup need not read Helm's Secrets.
-pub(super) fn fetch(context: &Context, release: Release) -> Result<(Release, ClusterState)> {
+/// Helm is not asked, so a scheduled backup need not read Helm's Secrets.
+pub(super) fn observe(context: &Context, release: &Release) -> Result<Live> {
     let permissions = [&RECOVER_PERMISSIONS[..], &MOVE_PERMISSIONS].concat();
-    let query = StateQuery::new(&release, &permissions);
-    let mut state = lease::fetch_when_free(context, &query, fetch_for_recovery)?;
-
-    let set = offline::stateful_set(&state).unwrap_or_default();
-    let replicas = u32::try_from(set["spec"]["replicas"].as_u64().unwrap_or_default())?;
-    if replicas > 0 && replicas != release.profile.replicas {
-        return fetch(
-            context,
-            Release::new(Profile { replicas, ..release.profile }, release.target),
-        );
-    }
-
-    fetch_git_sync(&context.tools, &release.target, &mut state)?;
-    Ok((release, state))
+    let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &permissions) };
+    let live = lease::observe_when_free(context, &query)?;
+    require_saved_notes(&live)?;
+    Ok(live)
 }
 
-fn start_again(context: &Context, release: &Release, state: &ClusterState) -> Plan {
+fn start_again(context: &Context, live: &Live) -> Plan {
     let now = Timestamp(context.now().as_second());
-    let timeout = context.timeout_or(release.profile.timeouts.boot);
-    Plan { timeout, ..planner::start_again(release, state, now) }
+    let timeout = context.timeout_or(live.release().profile.timeouts.boot);
+    Plan { timeout, ..planner::start_again(live, now) }
 }
 
 fn plan(
     args: &CreateArgs,
     context: &Context,
-    release: &Release,
-    state: &ClusterState,
+    state: &Live,
     repository: Repository,
     secrets: &SecretStore,
 ) -> Result<Plan> {
+    let release = state.release();
     let Release { profile, target, names } = release;
     let set = &require_running_set(release, state)?.manifest;
-    let forecast = lint::of_profile(release, slice::from_ref(set));
-    lint::require_lasting_data(release, &forecast, "a backup")?;
+    let volumes = Volumes { release, state, set };
+    let offline = Offline::new(state, volumes.pod_fate(), "a backup")?;
 
     let mut earlier = repository.entries(&target.release)?;
     earlier.retain(|entry| entry.is_from(target, state));
@@ -150,7 +137,6 @@ fn plan(
         earlier.retain(|entry| !entry.is_complete() || repository.read(entry).is_ok());
     }
 
-    let offline = Offline { release, state, set };
     let copies = describe_brokers(context, release, state)?;
     let cluster = fetch_queues(context, release, Some(&names.pods[0]))?
         .map_err(|reason| unread_queues(profile, &reason))?;
@@ -165,7 +151,7 @@ fn plan(
         copies,
         queues: census.queues,
         password_fingerprint: secrets.get(SecretKind::Password).map(|it| it.fingerprint().long()),
-        ..describe_release(&offline)
+        ..describe_release(&volumes)
     };
     repository.require_room(manifest.bytes())?;
 
@@ -174,8 +160,15 @@ fn plan(
     let next_steps = vec![text![format!("backup {} is complete.   ", backup.entry.id), verify]];
 
     // A copy within the pods needs only `exec`, which has just worked.
-    let needs_permissions = offline.needs_helper_pods();
-    let plan = planner::create(CreateInput { offline, backup, cluster: &cluster, earlier, keep })?;
+    let needs_permissions = volumes.needs_helper_pods();
+    let plan = planner::create(CreateInput {
+        offline,
+        volumes,
+        backup,
+        cluster: &cluster,
+        earlier,
+        keep,
+    })?;
     if needs_permissions {
         require_permissions_for(plan.ops(), state, target)?;
     }
@@ -231,9 +224,9 @@ pub(super) fn describe_brokers(
 }
 
 /// The part of the manifest that comes from Kubernetes.
-fn describe_release(offline: &Offline<'_>) -> Manifest {
-    let Offline { release: Release { profile, names, .. }, state, set } = offline;
-    let broker = offline::container(set, &names.container);
+fn describe_release(volumes: &Volumes<'_>) -> Manifest {
+    let Volumes { release: Release { profile, names, .. }, state, set } = volumes;
+    let broker = volumes::container(set, &names.container);
     let pull_secrets = set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
     let pull_secrets =
         pull_secrets.into_iter().flatten().filter_map(|secret| secret["name"].as_str());

@@ -7,19 +7,19 @@ use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, 
 use crate::commands::backup::archive::{ASSUMED_RATE, Mount};
 use crate::commands::backup::counts::Census;
 use crate::commands::backup::manifest::{BrokerCopy, Manifest};
-use crate::commands::backup::offline::{self, Offline, RESTART_OF_POD};
 use crate::commands::backup::repository::{Backup, Entry, origin_file};
+use crate::commands::backup::volumes::{self, RESTART_OF_POD, Volumes};
 use crate::commands::deploy::planner::{log_in, ready_line};
-use crate::commands::deploy::preconditions::refusal;
-use crate::engine::{Condition, Plan, Step};
+use crate::engine::{Plan, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::kubectl;
 use crate::kube::operation_record::OperationKind;
+use crate::operations::offline::{self, Offline};
 use crate::profile::Release;
-use crate::rabbitmq::broker::Function;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
-use crate::release::state::ClusterState;
+use crate::release::live::Live;
+use crate::release::refusals::refusal;
 use crate::release::state::backup::FAILED_BACKUP;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, named};
@@ -31,6 +31,7 @@ const RESTART: u64 = 15;
 
 pub(super) struct CreateInput<'a> {
     pub(super) offline: Offline<'a>,
+    pub(super) volumes: Volumes<'a>,
     /// The backup as it is expected to be.
     pub(super) backup: Backup,
     pub(super) cluster: &'a ClusterQueues,
@@ -57,20 +58,20 @@ pub(super) fn reason_for_cold(copies: &[BrokerCopy]) -> Option<&'static str> {
 /// # Errors
 /// The brokers are not one cluster, or could not start again after a full shutdown.
 pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
-    let CreateInput { offline, backup, cluster, earlier, keep } = input;
-    let Offline { release, state, .. } = offline;
+    let CreateInput { offline, volumes, backup, cluster, earlier, keep } = input;
+    let Volumes { release, state, .. } = volumes;
     let backup = Arc::new(backup);
     let manifest = &backup.manifest;
-    require_restartable(&offline, manifest, cluster)?;
+    require_restartable(&volumes, manifest, cluster)?;
 
     let prepare = Step::changes("open the repository", backup.repository.to_string())
         .action(PrepareRepository { backup: Arc::clone(&backup), origin_file: origin_file(state) })
         .done("repository opened");
     let mut steps = vec![prepare];
 
-    let copier = Copier { offline: &offline, backup: &backup };
+    let copier = Copier { offline: &offline, volumes: &volumes, backup: &backup };
     steps.extend(if manifest.is_cold { copier.all_together() } else { copier.in_turn() });
-    steps[1].effects = effects(&offline, manifest, cluster);
+    steps[1].effects = effects(&volumes, manifest, cluster);
 
     steps.push(
         Step::changes("write the manifest", "with the checksums; only then the backup exists")
@@ -89,19 +90,19 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
 }
 
 fn require_restartable(
-    offline: &Offline<'_>,
+    volumes: &Volumes<'_>,
     manifest: &Manifest,
     cluster: &ClusterQueues,
 ) -> Result<(), Failure> {
-    let profile = &offline.release.profile;
+    let profile = &volumes.release.profile;
     if cluster.running != cluster.brokers || cluster.brokers.len() != manifest.copies.len() {
         let failure = refusal(ErrorCode::NotWhole, "the brokers do not all run in one cluster");
         return Err(failure.hint(mqctl!["doctor", profile.name]));
     }
 
     let start_together = manifest.is_cold && manifest.newest().khepri && manifest.copies.len() > 1;
-    let is_parallel = offline.set["spec"]["podManagementPolicy"] == "Parallel";
-    if start_together && offline.needs_helper_pods() && !is_parallel {
+    let is_parallel = volumes.set["spec"]["podManagementPolicy"] == "Parallel";
+    if start_together && volumes.needs_helper_pods() && !is_parallel {
         let message = "the pods start in order, so Khepri would find no majority after the stop";
         let upgrade = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
         return Err(refusal(ErrorCode::KhepriLeader, message)
@@ -113,6 +114,7 @@ fn require_restartable(
 
 struct Copier<'a> {
     offline: &'a Offline<'a>,
+    volumes: &'a Volumes<'a>,
     backup: &'a Arc<Backup>,
 }
 
@@ -121,9 +123,10 @@ impl Copier<'_> {
         let mut steps = Vec::new();
         for (ordinal, pod) in self.backup.manifest.pods().iter().enumerate().rev() {
             let stop = Step::changes(format!("stop {pod}"), "once the queues can do without it");
-            let stop = self.offline.await_dispensable(stop, pod).action(CountMessages(pod.clone()));
+            let count = CountMessages(pod.clone()).into();
 
-            steps.push(self.stop(stop, slice::from_ref(pod)).done(format!("{pod} stopped")));
+            steps
+                .push(self.offline.take_one(stop, pod, Some(count)).done(format!("{pod} stopped")));
             steps.push(self.copy(ordinal));
             steps.push(self.start(pod, slice::from_ref(pod)));
         }
@@ -134,12 +137,8 @@ impl Copier<'_> {
         let pods = self.backup.manifest.pods();
         let brokers = count(pods.len(), "broker");
 
-        let mut stop = Step::changes(format!("stop {brokers}"), "disconnects all clients first");
-        for pod in &pods {
-            let disconnect = Function::DisconnectClients.without_input();
-            stop = stop.run(disconnect.op(&self.offline.release.target, pod));
-        }
-        stop = self.stop(stop.action(CountMessages(pods[0].clone())), &pods);
+        let stop = Step::changes(format!("stop {brokers}"), "disconnects all clients first");
+        let stop = self.offline.take_all(stop, CountMessages(pods[0].clone()).into());
 
         let mut steps = vec![stop.done(format!("{brokers} stopped"))];
         steps.extend((0..pods.len()).rev().map(|ordinal| self.copy(ordinal)));
@@ -147,51 +146,33 @@ impl Copier<'_> {
         steps
     }
 
-    /// The first pod stops last, so that it has the newest metadata.
-    fn stop(&self, mut step: Step, pods: &[String]) -> Step {
-        if self.offline.needs_helper_pods() {
-            step = self.offline.remove_set(step);
-        }
-        for pod in pods.iter().rev() {
-            step = step.run(self.offline.stop(pod));
-            if self.offline.needs_helper_pods() {
-                step = step.run(self.offline.delete_pod(pod));
-            }
-        }
-        step
-    }
-
     fn copy(&self, ordinal: usize) -> Step {
         let BrokerCopy { pod, bytes, .. } = &self.backup.manifest.copies[ordinal];
         let mut step = Step::reads(format!("copy {pod}"), format_bytes(*bytes));
 
-        let mount = if self.offline.needs_helper_pods() {
-            let helper = self.offline.helper_pod(ordinal, false);
-            step = self.offline.start_helper_pod(
+        let mount = if self.volumes.needs_helper_pods() {
+            let helper = self.volumes.helper_pod(ordinal, false);
+            step = self.volumes.start_helper_pod(
                 Step::changes(step.title, step.detail),
                 ordinal,
                 &helper,
             );
-            offline::helper_mount(self.offline.release, ordinal)
+            volumes::helper_mount(self.volumes.release, ordinal)
         } else {
-            Mount { pod: pod.clone(), container: self.offline.release.names.container.clone() }
+            Mount { pod: pod.clone(), container: self.volumes.release.names.container.clone() }
         };
         step.action(CopyVolume { backup: Arc::clone(self.backup), ordinal, mount })
     }
 
     fn start(&self, subject: &str, pods: &[String]) -> Step {
         let step = Step::changes(format!("start {subject}"), "").done(format!("{subject} started"));
-        if self.offline.needs_helper_pods() {
-            self.offline.recreate_set(step).wait(Condition::Ready(pods.to_vec()))
-        } else {
-            self.offline.start(step, pods)
-        }
+        self.offline.bring_back(step, pods)
     }
 }
 
 /// What is away, for how long, and what the copy cannot contain.
-fn effects(offline: &Offline<'_>, manifest: &Manifest, cluster: &ClusterQueues) -> Vec<String> {
-    let restart = if offline.needs_helper_pods() { RESTART_OF_POD } else { RESTART };
+fn effects(volumes: &Volumes<'_>, manifest: &Manifest, cluster: &ClusterQueues) -> Vec<String> {
+    let restart = if volumes.needs_helper_pods() { RESTART_OF_POD } else { RESTART };
     let mut effects = Vec::new();
 
     if manifest.is_cold {
@@ -228,7 +209,7 @@ fn effects(offline: &Offline<'_>, manifest: &Manifest, cluster: &ClusterQueues) 
     }
     effects.push(loss);
 
-    if offline.needs_helper_pods() {
+    if volumes.needs_helper_pods() {
         let why = "the liveness probe would restart a stopped broker";
         effects.push(format!("the pods and the StatefulSet are recreated, because {why}"));
     }
@@ -255,22 +236,20 @@ fn delete_earlier(backup: &Arc<Backup>, earlier: Vec<Entry>, keep: Option<u32>) 
 }
 
 /// Has no steps unless a backup was interrupted or has failed.
-pub(super) fn start_again(release: &Release, state: &ClusterState, now: Timestamp) -> Plan {
+pub(super) fn start_again(state: &Live, now: Timestamp) -> Plan {
+    let release = state.release();
     let Release { target, names, .. } = release;
 
     let mut steps = Vec::new();
     if state.recorded_operation() == Some(OperationKind::Backup)
-        && let Some(set) = &offline::stateful_set(state)
+        && let Some(set) = &state.manifest()
     {
-        let offline = Offline { release, state, set };
-        let mut step =
-            Step::changes("start the brokers", "that the backup has left stopped").try_run(
-                kubectl::annotate_secret(target, &names.secret, FAILED_BACKUP, &now.to_string()),
-            );
-        if offline.needs_helper_pods() {
-            step = offline.recreate_set(step);
-        }
-        steps.push(offline.start(step, &names.pods).done("all brokers run"));
+        let volumes = Volumes { release, state, set };
+        let step = Step::changes("start the brokers", "that the backup has left stopped").try_run(
+            kubectl::annotate_secret(target, &names.secret, FAILED_BACKUP, &now.to_string()),
+        );
+        steps
+            .push(offline::bring_all_back(state, step, volumes.pod_fate()).done("all brokers run"));
     }
 
     Plan {

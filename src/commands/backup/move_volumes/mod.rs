@@ -1,6 +1,7 @@
 //! Moves the brokers to volumes of another StorageClass or a smaller size, one at a time. `upgrade`
 //! runs this plan before its own, which then changes the StatefulSet's template.
 
+use std::slice;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -9,22 +10,23 @@ use serde_json::{Value, json};
 use super::archive::ASSUMED_RATE;
 use super::create;
 use super::manifest::BrokerCopy;
-use super::offline::{self, LONGEST_COPY, Offline, RESTART_OF_POD};
+use super::volumes::{self, LONGEST_COPY, RESTART_OF_POD, Volumes};
 use crate::chart::ChartRef;
 use crate::commands::deploy::planner::log_in;
-use crate::commands::deploy::preconditions::{refusal, require_running_set};
 use crate::context::Context;
-use crate::engine::{Condition, Plan, Step};
+use crate::engine::{Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::kube::{helper_pod, kubectl};
+use crate::operations::offline::{self, Offline, PodFate};
 use crate::profile::{Profile, Release};
 use crate::release::drift;
 use crate::release::observe::require_permissions_for;
 use crate::release::quota::{Quotas, Volume};
+use crate::release::refusals::{refusal, require_running_set};
 use crate::release::state::{ClusterState, Existence, VolumeClaim};
 use crate::system::process::StdinPart;
 use crate::system::units::count;
@@ -69,16 +71,18 @@ pub(crate) fn plan(
 
     require_quota(context, release, &claims)?;
 
-    let (release, state) = &create::fetch(context, release.clone())?;
+    let state = &create::observe(context, release)?;
+    let release = state.release();
     let Release { target, names, .. } = release;
-    let offline = Offline { release, state, set: &require_running_set(release, state)?.manifest };
+    let volumes = Volumes { release, state, set: &require_running_set(release, state)?.manifest };
+    let offline = Offline::new(state, PodFate::Deleted, "a move to other volumes")?;
     let copies = create::describe_brokers(context, release, state)?;
 
     let mut steps = vec![require_permission(release, &claims)];
     for (ordinal, name) in names.claims.iter().enumerate().rev() {
         if let Some(claim) = claims.iter().find(|claim| claim.metadata.name == *name) {
             require_room(release, &copies[ordinal], claim)?;
-            steps.extend(move_one(&offline, ordinal, claim, copies[ordinal].bytes));
+            steps.extend(move_one(&offline, &volumes, ordinal, claim, copies[ordinal].bytes));
         }
     }
     steps.push(log_in(release));
@@ -124,19 +128,18 @@ pub(crate) fn assume_moved(profile: &Profile, state: &mut ClusterState) {
 /// Plans the end of a move that has failed or was interrupted: each broker runs again, on its old
 /// volume or on its new one. The plan has no steps if no move is recorded.
 pub(crate) fn settle(context: &Context, release: &Release) -> Result<Plan> {
-    let (release, state) = &create::fetch(context, release.clone())?;
+    let state = &create::observe(context, release)?;
+    let release = state.release();
 
     let mut steps = Vec::new();
-    if state.recorded_operation() == Some(OperationKind::MoveVolumes)
-        && let Some(set) = &offline::stateful_set(state)
+    if state.recorded_operation() == Some(OperationKind::MoveVolumes) && state.manifest().is_some()
     {
-        let offline = Offline { release, state, set };
         let mut step = Step::changes("start the brokers", "each on the volume that has its data")
-            .run(offline::delete_helper_pods(release));
+            .run(helper_pod::delete(&release.target, &release.names.volume_readers));
         for claim in &release.names.claims {
             step = step.action(SwapVolumes { claim: claim.clone(), is_copied: false });
         }
-        step = offline.start(offline.recreate_set(step), &release.names.pods);
+        step = offline::bring_all_back(state, step, PodFate::Deleted);
         for pod in &release.names.pods {
             step = with_disk_limit(step, release, pod);
         }
@@ -222,8 +225,14 @@ fn require_permission(release: &Release, claims: &[&VolumeClaim]) -> Step {
         .done("permission checked")
 }
 
-fn move_one(offline: &Offline<'_>, ordinal: usize, claim: &VolumeClaim, bytes: u64) -> [Step; 3] {
-    let release = offline.release;
+fn move_one(
+    offline: &Offline<'_>,
+    volumes: &Volumes<'_>,
+    ordinal: usize,
+    claim: &VolumeClaim,
+    bytes: u64,
+) -> [Step; 3] {
+    let release = volumes.release;
     let Release { target, names, .. } = release;
     let pod = &names.pods[ordinal];
     let name = &claim.metadata.name;
@@ -232,23 +241,20 @@ fn move_one(offline: &Offline<'_>, ordinal: usize, claim: &VolumeClaim, bytes: u
         .action(SwapVolumes { claim: name.clone(), is_copied: false });
     let new_claim = vec![StdinPart::Text(swap::new_claim(release, claim).to_string())];
     let stop = stop.run(kubectl::create(target, Kind::PersistentVolumeClaim, new_claim));
-    let stop = offline
-        .remove_set(offline.await_dispensable(stop, pod))
-        .run(offline.stop(pod))
-        .run(offline.delete_pod(pod));
+    let stop = offline.take_one(stop, pod, None);
 
     let script = ["sh", "-c", include_str!("copy.sh"), "copy.sh", &names.volume, NEW_VOLUME];
-    let copy_files = offline::helper_mount(release, ordinal).exec(target, &[], &script);
+    let copy_files = volumes::helper_mount(release, ordinal).exec(target, &[], &script);
     let copy =
         Step::changes(format!("copy {name}"), format!("{}, to a new volume", format_bytes(bytes)));
-    let copy = offline
-        .start_helper_pod(copy, ordinal, &helper_with_both(offline, ordinal))
+    let copy = volumes
+        .start_helper_pod(copy, ordinal, &helper_with_both(volumes, ordinal))
         .run(Op::in_pod(copy_files).with_timeout(Duration::from_secs(LONGEST_COPY.into())))
-        .run(offline::delete_helper_pods(release));
+        .run(helper_pod::delete(&release.target, &release.names.volume_readers));
 
     let start = Step::changes(format!("start {pod}"), "on the new volume")
         .action(SwapVolumes { claim: name.clone(), is_copied: true });
-    let start = offline.recreate_set(start).wait(Condition::Ready(vec![pod.clone()]));
+    let start = offline.bring_back(start, slice::from_ref(pod));
 
     [
         stop.done(format!("{pod} stopped")),
@@ -258,9 +264,9 @@ fn move_one(offline: &Offline<'_>, ordinal: usize, claim: &VolumeClaim, bytes: u
     ]
 }
 
-fn helper_with_both(offline: &Offline<'_>, ordinal: usize) -> Value {
-    let claim = swap::new_name(&offline.release.names.claims[ordinal]);
-    let mut pod = offline.helper_pod(ordinal, false);
+fn helper_with_both(volumes: &Volumes<'_>, ordinal: usize) -> Value {
+    let claim = swap::new_name(&volumes.release.names.claims[ordinal]);
+    let mut pod = volumes.helper_pod(ordinal, false);
     helper_pod::add_volume(
         &mut pod,
         NEW_VOLUME,

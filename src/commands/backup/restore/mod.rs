@@ -19,6 +19,8 @@ use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
+use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::rebuild_note::RebuildNote;
 use crate::profile::{Release, edit};
 use crate::rabbitmq::inventory;
@@ -132,12 +134,14 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     // The installation is planned for the cluster as the deletion leaves it.
     let old = state.take_release(&RebuildNote::default(), &release.profile.image.tag);
     state.restored_annotations = Some(backup.manifest.claim_annotations.clone());
-    let replaces_release = old.release.is_some() || old.has_existing_data();
+    let replaces_release = old.release.is_present() || old.has_existing_data();
     let mut prepared =
         rebuild::plan_installation(context, release, state, credentials, replaces_release)?;
     prepared.plan.notes.lost_messages = lost_messages;
     prepared.plan.warnings.extend(links);
-    let plan = restore.plan(prepared.plan, &old, &note)?;
+    let objects = with_stateful_sets(&yaml::parse_documents(&rendered.stdout));
+    let new_set = StatefulSet::find(&objects, &release.names.stateful_set)?.unwrap_or_default();
+    let plan = restore.plan(prepared.plan, &old, &new_set.spec, &note)?;
 
     match context
         .run_secondary_plan(&check_archives(release, backup), &mut SecretStore::default())?

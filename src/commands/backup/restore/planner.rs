@@ -11,22 +11,26 @@ use serde_json::json;
 use crate::chart::{ChartRef, ResourceNames};
 use crate::commands::backup::archive::Unpack;
 use crate::commands::backup::counts;
-use crate::commands::backup::offline::{self, Offline};
 use crate::commands::backup::repository::Backup;
+use crate::commands::backup::volumes::{self, Volumes};
 use crate::commands::deploy::planner::log_in;
 use crate::commands::deploy::steps::read_back;
-use crate::commands::rebuild::planner::{delete_cluster, identities};
+use crate::commands::rebuild::planner::identities;
 use crate::engine::execution::Execution;
 use crate::engine::{Condition, Plan, Step, Task, operator};
+use crate::error::Failure;
+use crate::kube::helper_pod;
 use crate::kube::objects::Kind;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::op::Op;
 use crate::kube::rebuild_note::REBUILD;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
+use crate::operations::{removal, shutdown, start};
 use crate::profile::Release;
 use crate::rabbitmq::broker::Function;
-use crate::release::observe::{StateQuery, fetch_for_recovery};
-use crate::release::state::ClusterState;
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::release::state::backup::{LAST_BACKUP, RESTORE, RestoreNote};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
@@ -40,14 +44,16 @@ pub(super) struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// `install` is the installation on the cluster without the objects in `old`.
+    /// `install` is the installation on the cluster without the objects in `old`. `spec` is that of
+    /// the StatefulSet that it creates.
     pub(super) fn plan(
         &self,
         mut install: Plan,
-        old: &ClusterState,
+        old: &Live,
+        spec: &StatefulSetSpec,
         note: &RestoreNote,
     ) -> Result<Plan> {
-        let Self { release, backup, .. } = *self;
+        let backup = self.backup;
         let mut steps = mem::take(&mut install.steps);
         let comparison = steps.pop_if(|step| step.is(read_back::STEP));
         let helm = steps
@@ -63,20 +69,19 @@ impl Restore<'_> {
                 .run(self.annotate(note))
                 .done("restore noted"),
         );
-        if old.release.is_some() || old.has_existing_data() {
-            steps.extend(delete_cluster(release, old));
+        if old.release.is_present() || old.has_existing_data() {
+            steps.extend(removal::discard(old));
         }
         steps.extend(self.hold_back());
         steps.extend(helm);
 
-        steps.push(self.create_volumes());
+        steps.push(self.create_volumes(spec)?);
         steps.extend(self.fill_volumes(note));
-        steps.extend(self.start(0));
+        steps.extend(self.start(old, 0));
         steps.push(counts::compare(backup));
         steps.push(self.finish());
 
         steps.extend(after_helm);
-        let mut steps = operator::add_steps(release, old, steps);
         steps.extend(comparison);
 
         install.warnings.extend(self.warnings());
@@ -85,9 +90,9 @@ impl Restore<'_> {
     }
 
     /// Plans what is left when all volumes are filled.
-    pub(super) fn resume(&self, state: &ClusterState) -> Plan {
+    pub(super) fn resume(&self, state: &Live) -> Plan {
         let running = state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
-        let mut steps = self.start(running);
+        let mut steps = self.start(state, running);
         steps.push(counts::compare(self.backup));
         steps.push(self.finish());
         steps.push(Step::reads("all brokers ready", "").wait(Condition::AllReady));
@@ -148,14 +153,14 @@ impl Restore<'_> {
         self.has_start_gate().then_some(step)
     }
 
-    fn create_volumes(&self) -> Step {
+    fn create_volumes(&self, spec: &StatefulSetSpec) -> Result<Step, Failure> {
         let Release { target, names, .. } = self.release;
-        Step::changes("create the volumes", "and remove the empty pods")
-            .wait(Condition::Started(names.pods.clone()))
-            .run(kubectl::scale(target, 0))
-            .run(recovery::delete_pods_and_wait(target, &names.pods))
+        let step = Step::changes("create the volumes", "and remove the empty pods")
+            .wait(Condition::Started(names.pods.clone()));
+
+        Ok(shutdown::stop_new_brokers(self.release, spec, step)?
             .run(kubectl::delete(target, &[Kind::ConfigMap.named(&names.start_gate)]))
-            .done("volumes created")
+            .done("volumes created"))
     }
 
     fn fill_volumes(&self, note: &RestoreNote) -> Vec<Step> {
@@ -167,7 +172,7 @@ impl Restore<'_> {
                 .done("helper pods created"),
         ];
         for ordinal in 0..release.names.pods.len() {
-            let mount = offline::helper_mount(release, ordinal);
+            let mount = volumes::helper_mount(release, ordinal);
             let is_running = Condition::Running(mount.pod.clone());
             let unpack = Unpack { backup: Arc::clone(backup), ordinal, mount };
             steps.push(unpack.step().wait(is_running).action(unpack));
@@ -175,7 +180,7 @@ impl Restore<'_> {
 
         steps.push(
             Step::changes("delete the helper pods", "")
-                .run(offline::delete_helper_pods(release))
+                .run(helper_pod::delete(&release.target, &release.names.volume_readers))
                 .run(self.annotate(&RestoreNote { is_filled: true, ..note.clone() }))
                 .done("helper pods deleted"),
         );
@@ -183,7 +188,7 @@ impl Restore<'_> {
     }
 
     /// `running` is the number of replicas that an interrupted restore has reached.
-    fn start(&self, running: usize) -> Vec<Step> {
+    fn start(&self, live: &Live, running: usize) -> Vec<Step> {
         let Release { target, names, .. } = self.release;
         let manifest = &self.backup.manifest;
 
@@ -194,8 +199,8 @@ impl Restore<'_> {
             let list = pods.join(", ");
             let detail =
                 if started == 0 { "with the newest data" } else { "once each queue has a leader" };
-            let mut step = Step::changes(format!("start {list}"), detail)
-                .run(kubectl::scale(target, u32::try_from(size).unwrap_or(u32::MAX)));
+            let step = Step::changes(format!("start {list}"), detail);
+            let mut step = start::start_first(live, step, size);
 
             // The probes of some charts log in, and the next pod may wait for that.
             if self.sets_password && started == 0 {
@@ -236,12 +241,13 @@ impl Task for CreateHelperPods {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Self(release) = self;
-        let state = &fetch_for_recovery(&run.context.tools, &StateQuery::new(release, &[]))?;
-        let set = &offline::stateful_set(state).context("the StatefulSet is gone")?;
+        let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &[]) };
+        let state = &Live::observe(&run.context.tools, &query)?;
+        let set = &state.manifest().context("the StatefulSet is gone")?;
 
-        let offline = Offline { release, state, set };
+        let volumes = Volumes { release, state, set };
         let pods: Vec<_> = (0..release.names.pods.len())
-            .map(|ordinal| offline.helper_pod(ordinal, true))
+            .map(|ordinal| volumes.helper_pod(ordinal, true))
             .collect();
         let list = json!({"apiVersion": "v1", "kind": "List", "items": pods});
         let apply =
@@ -252,7 +258,7 @@ impl Task for CreateHelperPods {
 
 /// Volumes from before the restore stay, and so do those on which a broker has started. Others are
 /// deleted even if they are filled, because any other command would start their brokers together.
-pub(super) fn abandon(release: &Release, state: &ClusterState) -> Plan {
+pub(super) fn abandon(release: &Release, state: &Live) -> Plan {
     let Release { profile, target, names } = release;
 
     let mut steps = Vec::new();
@@ -260,7 +266,7 @@ pub(super) fn abandon(release: &Release, state: &ClusterState) -> Plan {
         let has_old_objects = identities(state).iter().any(|id| note.old_objects.contains(id));
         let is_waiting = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
         if (!note.is_filled || is_waiting) && !has_old_objects {
-            steps.extend(delete_cluster(release, state));
+            steps.extend(removal::discard(state));
         }
         let remove = kubectl::remove_annotation(target, &names.secret, RESTORE);
         steps.push(Step::changes("remove the note of the restore", "").run(remove));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::commands::backup::manifest::{BrokerCopy, Manifest};
-use crate::commands::backup::offline::LONGEST_COPY;
+use crate::commands::backup::volumes::LONGEST_COPY;
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;

@@ -16,9 +16,8 @@ use crate::kube::kubectl::Permission;
 use crate::profile::Release;
 use crate::release::credentials::broker_check::{Candidate, Holder, check_candidates};
 use crate::release::credentials::{self, CredentialOrigin, ResolvedCredentials};
-use crate::release::observe::{
-    StateQuery, fetch_state, require_can_rotate, require_permissions_for,
-};
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_can_rotate, require_permissions_for};
 use crate::release::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
 use crate::release::state::{ClusterState, PodState};
 use crate::system::secret::{SecretKind, SecretStore};
@@ -68,6 +67,7 @@ pub(crate) fn run(args: &AdoptArgs, context: &Context) -> Result<ExitCode> {
         permissions.extend(RESTART_PERMISSIONS);
     }
     let mut state = read_to_rotate(context, &release, &permissions)?;
+    let release = state.release().clone();
     let others = secret_of_chart(context, &release, &state)?;
 
     let request =
@@ -82,9 +82,8 @@ pub(crate) fn read_to_rotate(
     context: &Context,
     release: &Release,
     permissions: &[Permission],
-) -> Result<ClusterState> {
-    let state =
-        lease::fetch_when_free(context, &StateQuery::new(release, permissions), fetch_state)?;
+) -> Result<Live> {
+    let state = lease::observe_when_free(context, &StateQuery::new(release, permissions))?;
     require_can_rotate(&state, &release.target)?;
     Ok(state)
 }
@@ -124,7 +123,7 @@ impl AdoptionRequest<'_> {
         &self,
         context: &Context,
         mut local: ResolvedCredentials,
-        state: &mut ClusterState,
+        state: &mut Live,
         others: Vec<Candidate>,
     ) -> Result<(Plan, SecretStore)> {
         let release = self.release;
@@ -162,7 +161,7 @@ impl AdoptionRequest<'_> {
             file,
             backup: if adoption.replaces_in_file { secrets_file::backup_path(file) } else { None },
             timeout: context.timeout_or(profile.timeouts.boot),
-        });
+        })?;
         if adoption.password == ChosenSecret::New && adoption.booted {
             dependents::add_for_lost_password(context, release, state, &mut plan, &mut secrets)?;
         }

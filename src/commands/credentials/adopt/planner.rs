@@ -11,10 +11,12 @@ use crate::commands::credentials::rotate;
 use crate::commands::credentials::rotate::planner::RotationInput;
 use crate::commands::credentials::rotate::rotation::NewSecretSource;
 use crate::engine::{LocalChange, Plan, Step, health};
+use crate::error::Failure;
 use crate::kube::kubectl;
 use crate::profile::Release;
 use crate::release::credentials::broker_check::Holder;
-use crate::release::state::{ClusterState, PodState};
+use crate::release::live::Live;
+use crate::release::state::PodState;
 use crate::system::secret::SecretKind;
 use crate::system::secrets_file;
 use crate::text::{Text, mqctl, text};
@@ -22,7 +24,7 @@ use crate::text::{Text, mqctl, text};
 /// The input of the planner.
 pub struct AdoptionInput<'a> {
     pub release: &'a Release,
-    pub state: &'a ClusterState,
+    pub state: &'a Live,
     pub adoption: &'a Adoption,
     /// The secrets file.
     pub file: &'a Path,
@@ -39,26 +41,29 @@ impl AdoptionInput<'_> {
 }
 
 /// Plans an adoption, or the rest of an interrupted one.
-pub fn adopt(input: &AdoptionInput<'_>) -> Plan {
+///
+/// # Errors
+/// The pods would have to restart for a new password, and would lose their data.
+pub fn adopt(input: &AdoptionInput<'_>) -> Result<Plan, Failure> {
     let mut steps = Vec::new();
     steps.extend(retire_superseded(input));
     steps.extend(write_file(input));
     if input.sets_new_password() {
-        steps.extend(new_password(input));
+        steps.extend(new_password(input)?);
     } else if !input.adoption.write_to_secret.is_empty() {
         steps.push(write_secret(input));
     }
 
     let summary = "store the credentials of the cluster in the secrets file and in the Secret";
     let no_change = "nothing to adopt: secrets file, Secret and brokers have the same credentials";
-    Plan {
+    Ok(Plan {
         summary: summary.to_owned(),
         warnings: warnings(input, !steps.is_empty()),
         no_change_message: no_change.into(),
         next_steps: vec![next_step(input)],
         timeout: input.timeout,
         ..Plan::new("credentials adopt", input.release, input.state, steps)
-    }
+    })
 }
 
 fn retire_superseded(input: &AdoptionInput<'_>) -> Option<Step> {
@@ -99,9 +104,9 @@ fn write_secret(input: &AdoptionInput<'_>) -> Step {
     note_boot(input, CredentialsSecret::new(input.release, input.state).write(detail))
 }
 
-fn new_password(input: &AdoptionInput<'_>) -> Vec<Step> {
+fn new_password(input: &AdoptionInput<'_>) -> Result<Vec<Step>, Failure> {
     let rotation = RotationInput {
-        release: input.release,
+        release: input.state.release(),
         state: input.state,
         kind: SecretKind::Password,
         retires: &[],
@@ -111,13 +116,13 @@ fn new_password(input: &AdoptionInput<'_>) -> Vec<Step> {
         timeout: input.timeout,
     };
     if !input.adoption.booted {
-        return rotate::planner::store_pending_password(&rotation);
+        return Ok(rotate::planner::store_pending_password(&rotation));
     }
 
-    rotate::planner::new_password(&rotation)
+    Ok(rotate::planner::new_password(&rotation)?
         .into_iter()
         .map(|step| if step.is(health::STEP) { note_boot(input, step) } else { step })
-        .collect()
+        .collect())
 }
 
 /// Adds the action that notes on mqctl's Secret which image has booted on the volumes. A lost

@@ -20,6 +20,7 @@ mod tasks;
 pub(super) fn renew(context: &Context, release: &Release) -> Result<ExitCode> {
     context.require_tools()?;
     let state = read_to_rotate(context, release, &RENEWAL_PERMISSIONS)?;
+    let release = &state.release().clone();
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
     let mut plan = Plan { timeout, ..planner::renew(release, &state)? };
@@ -32,7 +33,7 @@ pub(super) fn renew(context: &Context, release: &Release) -> Result<ExitCode> {
         Err(error) if is_new => return Err(error),
         Err(error) => plan.warnings.push(format!("the bindings stay as they are: {error}").into()),
     }
-    context.run_plan(&plan, &mut state.secret.unwrap_or_default())
+    context.run_plan(&plan, &mut state.into_state().secret.unwrap_or_default())
 }
 
 /// Whether the next certificate may have another authority than the present one.

@@ -1,12 +1,12 @@
 //! Checks, generates and renews the brokers' certificate, and proves the login over TLS.
 
 use super::tasks::{Authority, CreateAuthority, IssueCertificate, VerifyTlsLogin};
-use crate::commands::deploy::preconditions::refusal;
 use crate::engine::{Plan, Step, StepId, create_secret};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release, tls};
+use crate::release::refusals::refusal;
 use crate::release::state::{ClusterState, Existence};
 use crate::system::timestamp::Timestamp;
 use crate::text::{Text, mqctl, text};

@@ -8,12 +8,13 @@ use super::rotation::{self, NewSecretSource};
 use super::{dependents, has_running_broker};
 use crate::commands::credentials::adopt::read_to_rotate;
 use crate::commands::credentials::credentials_secret::CredentialsSecret;
-use crate::commands::deploy::planner::{log_in, withdraw_announcement};
+use crate::commands::deploy::planner::log_in;
 use crate::context::Context;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::operation_record::OperationKind;
+use crate::operations::start::withdraw_announcement;
 use crate::profile::Release;
 use crate::release::credentials::{self, CredentialOrigin, ResolvedCredentials};
 use crate::release::observe::require_permissions_for;
@@ -26,6 +27,7 @@ pub(super) fn run(context: &Context, release: &Release, kind: SecretKind) -> Res
     context.require_tools()?;
     let mut local = credentials::local(context, profile)?;
     let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
+    let release = &state.release().clone();
 
     let Some(unfinished) = state.unfinished(profile) else {
         let plan = Plan {
@@ -57,7 +59,7 @@ pub(super) fn run(context: &Context, release: &Release, kind: SecretKind) -> Res
         timeout: context.timeout_or(profile.timeouts.boot),
     };
 
-    let mut plan = plan(&input);
+    let mut plan = plan(&input)?;
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
     require_permissions_for(plan.ops(), &state, &release.target)?;
     context.run_plan(&plan, &mut local.secrets)
@@ -80,7 +82,7 @@ fn require_old_secret_in_source(
         .hint("restore it there, then run the same command again"))
 }
 
-fn plan(input: &RotationInput<'_>) -> Plan {
+fn plan(input: &RotationInput<'_>) -> Result<Plan, Failure> {
     let RotationInput { release, state, kind, .. } = *input;
     let Release { profile, target, .. } = release;
 
@@ -98,15 +100,15 @@ fn plan(input: &RotationInput<'_>) -> Plan {
         let restore = step.run(change).done("the brokers have the old password");
         steps.extend([restore, restore_file, remove_new, log_in(release)]);
     } else {
-        let start = Step { detail: "with the old cookie".to_owned(), ..planner::start(input) };
-        steps.extend(withdraw_announcement(target, state));
+        let start = Step { detail: "with the old cookie".to_owned(), ..planner::start(input)? };
+        steps.extend(withdraw_announcement(state));
         steps.extend([restore_file, start, remove_new, log_in(release)]);
     }
 
-    Plan {
+    Ok(Plan {
         summary: format!("abandon the rotation; the old {kind} stays"),
         next_steps: vec![text!["the rotation is abandoned.   ", mqctl!["status", profile.name]]],
         timeout: input.timeout,
         ..Plan::new("credentials rotate", release, state, steps).abandoning()
-    }
+    })
 }

@@ -9,7 +9,9 @@ use crate::commands::credentials::credentials_secret;
 use crate::engine::{Action, Condition, Plan, Step};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
+use crate::operations::roll;
 use crate::profile::Release;
+use crate::release::live::Live;
 use crate::release::state::COPIES_ANNOTATION;
 use crate::system::process::StdinPart;
 use crate::system::secret::{SecretKind, SecretStore};
@@ -26,10 +28,11 @@ impl Dependents {
     /// Adds the steps and the warnings. The steps come before mqctl's Secret drops the old
     /// password, so that a run after an interruption repeats them. `secrets` gets the new contents
     /// of the copies.
-    pub(crate) fn add_to(self, plan: &mut Plan, release: &Release, secrets: &mut SecretStore) {
+    pub(crate) fn add_to(self, plan: &mut Plan, live: &Live, secrets: &mut SecretStore) {
+        let release = live.release();
         plan.warnings.extend(literal_values_warning(secrets));
 
-        let mut steps = Vec::from_iter(self.upgrade.clone().map(render_again));
+        let mut steps = Vec::from_iter(self.upgrade.clone().map(|op| render_again(live, op)));
         let mut ids = Vec::new();
         for copy in &self.copies {
             if is_own(copy, release)
@@ -98,9 +101,9 @@ fn warn_of_old_password(plan: &mut Plan, copy: &PasswordCopy, release: &Release)
     }
 }
 
-fn render_again(upgrade: Op) -> Step {
+fn render_again(live: &Live, upgrade: Op) -> Step {
     let detail = "the chart's objects get the new password; the chart may restart the pods";
-    Step::changes("helm upgrade", detail)
+    roll::by_controller(live, Step::changes("helm upgrade", detail))
         .run(upgrade)
         .wait(Condition::AllReady)
         .done("the chart's objects have the new password")

@@ -17,6 +17,7 @@ use crate::error::{self, ErrorKind, Failure};
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
 use crate::kube::op::Op;
 use crate::profile::{Profile, Release};
+use crate::release::live::Live;
 use crate::release::preview;
 use crate::release::state::ClusterState;
 use crate::system::secret::references::reference;
@@ -57,7 +58,7 @@ pub(crate) fn add(
 pub(crate) fn add_for_lost_password(
     context: &Context,
     release: &Release,
-    state: &ClusterState,
+    state: &Live,
     plan: &mut Plan,
     secrets: &mut SecretStore,
 ) -> Result<()> {
@@ -75,7 +76,7 @@ pub(crate) fn add_for_lost_password(
 fn add_copies(
     context: &Context,
     release: &Release,
-    state: &ClusterState,
+    state: &Live,
     upgrade: Option<Op>,
     plan: &mut Plan,
     secrets: &mut SecretStore,
@@ -91,7 +92,7 @@ fn add_copies(
         Err(error) => return Err(error),
     };
 
-    Dependents { copies, upgrade }.add_to(plan, release, secrets);
+    Dependents { copies, upgrade }.add_to(plan, state, secrets);
     Ok(())
 }
 

@@ -5,7 +5,6 @@ use clap::Args;
 
 use super::adopt::read_to_rotate;
 use super::certificate;
-use crate::commands::deploy::preconditions;
 use crate::context::Context;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -15,6 +14,7 @@ use crate::rabbitmq;
 use crate::release::credentials::{self, CredentialOrigin, ResolvedCredentials, outdated};
 use crate::release::observe::require_permissions_for;
 use crate::release::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
+use crate::release::refusals;
 use crate::release::state::ClusterState;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::secrets_file;
@@ -93,6 +93,7 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
     let mut local = credentials::local(context, profile)?;
     let permissions = [&INSTALL_PERMISSIONS[..], &RESTART_PERMISSIONS].concat();
     let mut state = read_to_rotate(context, &release, &permissions)?;
+    let release = state.release().clone();
     if kind == SecretKind::Password {
         require_password_from_secret(&release, &state)?;
     }
@@ -147,7 +148,7 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
         timeout: context.timeout_or(profile.timeouts.boot),
     };
 
-    let mut plan = rotate(&input);
+    let mut plan = rotate(&input)?;
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
     require_permissions_for(plan.ops(), &state, target)?;
     context.run_plan(&plan, &mut local.secrets)
@@ -180,7 +181,7 @@ fn require_no_pending_password(profile: &Profile, state: &ClusterState) -> Resul
 
     let message = format!("the brokers of `{}` do not have the new password yet", profile.release);
     let install = mqctl!["install", profile.name].comment("then the same command again");
-    Err(preconditions::refusal(ErrorCode::Unfinished, &message).hint(install))
+    Err(refusals::refusal(ErrorCode::Unfinished, &message).hint(install))
 }
 
 /// Refuses a new password if the pods set the old one again at each start. Such a chart takes the
@@ -243,9 +244,9 @@ fn require_running(release: &Release, state: &ClusterState, kind: SecretKind) ->
     // state.
     let is_cookie = kind == SecretKind::ErlangCookie;
     if is_cookie {
-        preconditions::require_started(profile, state)?;
+        refusals::require_started(profile, state)?;
     } else {
-        preconditions::require_brokers(profile, state)?;
+        refusals::require_brokers(profile, state)?;
     }
 
     if state.stateful_set.is_none() {

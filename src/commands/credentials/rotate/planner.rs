@@ -12,13 +12,15 @@ use super::with_probe_login;
 use crate::commands::credentials::credentials_secret::CredentialsSecret;
 use crate::commands::credentials::retire_secrets::retire;
 use crate::commands::deploy::planner::log_in;
-use crate::commands::lifecycle::delete;
 use crate::engine::{Action, Condition, Impact, LocalChange, Plan, Step, StepId};
-use crate::kube::kubectl;
+use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::operations::shutdown::{Shutdown, shut_down};
+use crate::operations::start::start_again;
 use crate::profile::Release;
 use crate::rabbitmq;
+use crate::release::live::Live;
 use crate::release::state::ClusterState;
 use crate::system::secret::{Fingerprint, SecretKind};
 use crate::system::secrets_file;
@@ -29,8 +31,9 @@ pub(crate) const ACTIVATE_STEP: StepId = StepId("activate the new secret");
 
 /// The input of the planner.
 pub struct RotationInput<'a> {
+    /// The release of `state`.
     pub release: &'a Release,
-    pub state: &'a ClusterState,
+    pub state: &'a Live,
     /// The secret to rotate.
     pub kind: SecretKind,
     /// The secrets that the rotation retires. Empty if an earlier run or step has recorded them.
@@ -45,21 +48,19 @@ pub struct RotationInput<'a> {
 }
 
 /// Plans a rotation, or the rest of an interrupted one.
-pub fn rotate(input: &RotationInput<'_>) -> Plan {
+///
+/// # Errors
+/// Brokers would have to stop, and would lose their data.
+pub fn rotate(input: &RotationInput<'_>) -> Result<Plan, Failure> {
     let RotationInput { release, state, kind, source, .. } = *input;
     let name = &release.profile.name;
 
     let mut steps = Vec::from_iter(retire(release, state, input.retires));
     steps.extend(match (source, kind) {
         (NewSecretSource::NotYetApplied, _) => before_boot(input),
-        (_, SecretKind::Password) => new_password(input),
-        _ => new_cookie(input),
+        (_, SecretKind::Password) => new_password(input)?,
+        _ => new_cookie(input)?,
     });
-
-    let mut warnings = Vec::new();
-    if kind == SecretKind::ErlangCookie {
-        warnings.extend(delete::planner::stop_order_warning(release, state));
-    }
 
     let next_step = if source == NewSecretSource::NotYetApplied {
         text!["the brokers get it when they start: ", mqctl!["install", name]]
@@ -68,13 +69,12 @@ pub fn rotate(input: &RotationInput<'_>) -> Plan {
         text![format!("the {kind} is rotated.     "), show]
     };
 
-    Plan {
+    Ok(Plan {
         summary: format!("a new {kind}{}", effect_on_pods(input)),
-        warnings,
         next_steps: vec![next_step],
         timeout: input.timeout,
         ..Plan::new("credentials rotate", release, state, steps)
-    }
+    })
 }
 
 /// The end of the summary.
@@ -107,7 +107,7 @@ pub(super) fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {
 
 /// Returns the steps for a new password while the brokers run. The brokers get it first, unless the
 /// pods' probes log in with the password and would fail.
-pub(crate) fn new_password(input: &RotationInput<'_>) -> Vec<Step> {
+pub(crate) fn new_password(input: &RotationInput<'_>) -> Result<Vec<Step>, Failure> {
     if let Some(delivery) = probe_password(input) {
         return with_probe_login::new_password(input, &delivery);
     }
@@ -117,7 +117,7 @@ pub(crate) fn new_password(input: &RotationInput<'_>) -> Vec<Step> {
 
     let mut steps = Vec::from_iter(store_next(input));
     steps.extend([step.run(change), activate(input), finish(input), log_in(input.release)]);
-    steps
+    Ok(steps)
 }
 
 /// Returns the steps for a new password if no broker runs. It is stored, and the brokers get it
@@ -126,11 +126,11 @@ pub(crate) fn store_pending_password(input: &RotationInput<'_>) -> Vec<Step> {
     store_next(input).into_iter().chain([activate(input)]).collect()
 }
 
-fn new_cookie(input: &RotationInput<'_>) -> Vec<Step> {
+fn new_cookie(input: &RotationInput<'_>) -> Result<Vec<Step>, Failure> {
     let mut steps: Vec<Step> = store_next(input).into_iter().collect();
-    steps.extend(delete::planner::stop(&input.release.target, input.state));
-    steps.extend([activate(input), finish(input), start(input), log_in(input.release)]);
-    steps
+    steps.extend(shut_down(input.state, &Shutdown::NewCookie)?);
+    steps.extend([activate(input), finish(input), start(input)?, log_in(input.release)]);
+    Ok(steps)
 }
 
 /// Returns which password the pods' probes log in with, if they log in.
@@ -254,11 +254,13 @@ pub(super) fn finish(input: &RotationInput<'_>) -> Step {
         .write(format!("removes the old {}", input.kind))
 }
 
-pub(super) fn start(input: &RotationInput<'_>) -> Step {
-    let replicas = input.release.profile.replicas;
-    let detail = format!("with the new cookie, up to {}", format_duration(input.timeout));
-    Step::changes("start all brokers", detail)
-        .run(kubectl::scale(&input.release.target, replicas))
+pub(super) fn start(input: &RotationInput<'_>) -> Result<Step, Failure> {
+    let step = Step {
+        title: "start all brokers".to_owned(),
+        detail: format!("with the new cookie, up to {}", format_duration(input.timeout)),
+        ..start_again(input.state)?
+    };
+    Ok(step
         .wait(Condition::AllReady)
-        .done(format!("{} ready", count(replicas, "broker")))
+        .done(format!("{} ready", count(input.state.size(), "broker"))))
 }

@@ -12,7 +12,6 @@ use crate::commands::bindings::Bindings;
 use crate::commands::bindings::content::{Content, WITH_PASSWORD};
 use crate::commands::credentials::adopt::read_to_rotate;
 use crate::commands::credentials::retire_secrets::retire;
-use crate::commands::deploy::preconditions::require_ready_pod;
 use crate::commands::deploy::steps::{user_passwords, users as user_steps};
 use crate::context::Context;
 use crate::engine::{Plan, Step};
@@ -23,6 +22,7 @@ use crate::rabbitmq::broker;
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords, UserReport};
 use crate::release::generated_passwords::{GeneratedPasswords, PasswordOrigin};
 use crate::release::permissions::RENEWAL_PERMISSIONS;
+use crate::release::refusals::require_ready_pod;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::text::mqctl;
 
@@ -33,6 +33,7 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
 
     context.require_tools()?;
     let state = read_to_rotate(context, release, &RENEWAL_PERMISSIONS)?;
+    let release = &state.release().clone();
     let pod = require_ready_pod(profile, &state)?;
 
     // Choose the new password.

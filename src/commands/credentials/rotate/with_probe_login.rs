@@ -34,15 +34,19 @@ use crate::commands::credentials::credentials_secret::CredentialsSecret;
 use crate::commands::deploy::planner::log_in;
 use crate::commands::recover;
 use crate::engine::{Action, Condition, Step};
+use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::{kubectl, restart};
+use crate::operations::roll::{Reason, Roll};
 use crate::profile::Release;
-use crate::rabbitmq::membership;
 use crate::release::state::BrokerPod;
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
 
-pub(crate) fn new_password(input: &RotationInput<'_>, delivery: &PasswordDelivery) -> Vec<Step> {
+pub(crate) fn new_password(
+    input: &RotationInput<'_>,
+    delivery: &PasswordDelivery,
+) -> Result<Vec<Step>, Failure> {
     let to_restart = match delivery {
         PasswordDelivery::Variable => old_pods(input),
         PasswordDelivery::File(_) => Vec::new(),
@@ -52,13 +56,13 @@ pub(crate) fn new_password(input: &RotationInput<'_>, delivery: &PasswordDeliver
 
     let mut steps = vec![store_new_secret(input, &secret, "pods that start from now on use it")];
     match delivery {
-        PasswordDelivery::Variable => steps.extend(restart_pods(input, &to_restart)),
+        PasswordDelivery::Variable => steps.extend(restart_pods(input, &to_restart)?),
         PasswordDelivery::File(file) => {
             steps.extend([change_password_step(input, &[]), refresh_files(input, file)]);
         }
     }
     steps.extend([activate(input), finish(input), log_in(input.release)]);
-    steps
+    Ok(steps)
 }
 
 /// Returns the pods that were started with the old password, the highest ordinal first.
@@ -71,8 +75,12 @@ fn old_pods<'a>(input: &RotationInput<'a>) -> Vec<&'a BrokerPod> {
     pods
 }
 
-fn restart_pods(input: &RotationInput<'_>, old: &[&BrokerPod]) -> Vec<Step> {
+fn restart_pods(input: &RotationInput<'_>, old: &[&BrokerPod]) -> Result<Vec<Step>, Failure> {
     let all_pods = &input.release.names.pods;
+    let names: Vec<&str> = old.iter().map(|pod| pod.name.as_str()).collect();
+    let roll = Roll::new(input.state, Reason::NewPassword, &names)?;
+    let restart =
+        |pod: &str, until| roll.restart(pod, "its probes still use the old password", until);
 
     let mut steps = Vec::new();
     if all_pods.len() > 1 {
@@ -84,24 +92,24 @@ fn restart_pods(input: &RotationInput<'_>, old: &[&BrokerPod]) -> Vec<Step> {
         // lowest ordinal on.
         steps.push(change_password_step(input, &[]));
         for pod in old.iter().rev() {
-            steps.push(restart(input, &pod.name, Condition::Ready(vec![pod.name.clone()])));
+            steps.push(restart(&pod.name, Condition::Ready(vec![pod.name.clone()])));
         }
-        return steps;
+        return Ok(steps);
     }
 
     let Some((last, others)) = old.split_last() else {
         steps.push(change_password_step(input, all_pods));
-        return steps;
+        return Ok(steps);
     };
 
     for pod in others {
-        steps.push(restart(input, &pod.name, Condition::Booted(vec![pod.name.clone()])));
+        steps.push(restart(&pod.name, Condition::Booted(vec![pod.name.clone()])));
     }
     let restarted: Vec<String> =
         all_pods.iter().filter(|pod| **pod != last.name).cloned().collect();
     steps.push(change_password_step(input, &restarted));
-    steps.push(restart(input, &last.name, Condition::AllReady));
-    steps
+    steps.push(restart(&last.name, Condition::AllReady));
+    Ok(steps)
 }
 
 /// Returns the step that changes the password in the broker, and then waits until these pods are
@@ -113,17 +121,6 @@ fn change_password_step(input: &RotationInput<'_>, ready: &[String]) -> Step {
     // A broker that an earlier run has restarted may still be booting.
     let step = step.action(Action::RepeatWhileBooting(change));
     if ready.is_empty() { step } else { step.wait(Condition::Ready(ready.to_vec())) }
-}
-
-/// Returns the step that restarts a pod. It first waits until all members run, and until no queue
-/// needs this broker for its majority.
-fn restart(input: &RotationInput<'_>, pod: &str, condition: Condition) -> Step {
-    let Release { profile, target, .. } = input.release;
-    Step::changes(format!("restart {pod}"), "its probes still use the old password")
-        .repeat(membership::await_dispensable(target, pod, profile.replicas))
-        .run(restart::restart_pod(target, pod))
-        .wait(condition)
-        .done(format!("{pod} restarted"))
 }
 
 fn refresh_files(input: &RotationInput<'_>, file: &str) -> Step {

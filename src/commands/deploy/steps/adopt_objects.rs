@@ -64,7 +64,7 @@ pub(crate) fn plan(
             .done(format!("{objects} adopted"));
 
     let mut warnings = Vec::new();
-    if state.has_rabbitmq_cluster() && state.release.is_none() {
+    if state.has_rabbitmq_cluster() && state.release.is_missing() {
         step = step.action(DisownClaims);
         warnings.push(text![
             "the brokers restart, and lose the settings and plugins that the profile lacks: ",

@@ -3,15 +3,12 @@
 //! cluster.
 
 use super::recreate_statefulset;
-use crate::commands::deploy::preconditions::{deletes_volumes, refusal};
 use crate::commands::deploy::release_change::ReleaseChange;
-use crate::commands::lifecycle::delete;
-use crate::engine::{Condition, Step};
+use crate::engine::Step;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::kube::objects::Kind;
-use crate::kube::{kubectl, restart};
-use crate::profile::Release;
+use crate::operations::shutdown::{self, Shutdown};
+use crate::release::refusals::refusal;
 use crate::text::Text;
 
 /// The variable that the built-in chart gives its start gate with `tls.betweenNodes`.
@@ -41,13 +38,11 @@ pub(crate) fn tolerates_missing_brokers(change: &ReleaseChange<'_>) -> bool {
     needs_shutdown(change) && (was_interrupted || !serves_clients)
 }
 
-/// Refuses a shutdown that would delete volumes, or that comes with a change that needs running
-/// brokers.
+/// Refuses a shutdown that comes with a change that needs running brokers.
 pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     if !needs_shutdown(change) {
         return None;
     }
-    let set = change.state.stateful_set.as_ref()?;
 
     let changes_series = change.state.is_other_series(&change.final_profile().image.tag);
     if changes_series || recreate_statefulset::recreates(change) {
@@ -56,42 +51,22 @@ pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
         let hint = "change `tls` in an upgrade of its own";
         return Some(refusal(ErrorCode::NotWhole, message).hint(hint));
     }
-    deletes_volumes(&change.release.target, set, &["whenScaled", "whenDeleted"])
+    None
 }
 
-pub(crate) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
+/// The steps before Helm.
+///
+/// # Errors
+/// Kubernetes would delete the volumes.
+pub(crate) fn shut_down(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
     if !needs_shutdown(change) {
-        return Vec::new();
+        return Ok(Vec::new());
     }
 
-    let mut warnings = vec![Text::from(
+    let mut steps = shutdown::shut_down(change.state, &Shutdown::Redeploy)?;
+    steps[0].warnings.push(Text::from(
         "TLS between brokers changes: \
          all brokers stop and start again, and clients cannot connect meanwhile",
-    )];
-    warnings.extend(delete::planner::stop_order_warning(change.release, change.state));
-    warnings
-}
-
-/// The steps before Helm. They delete the empty StatefulSet, because Helm 4 refuses to change the
-/// replicas that kubectl has set, and scaling up first would start pods with the old template.
-pub(crate) fn shut_down(change: &ReleaseChange<'_>) -> Vec<Step> {
-    let Release { target, names, .. } = change.release;
-    if !needs_shutdown(change) {
-        return Vec::new();
-    }
-
-    let check_permission =
-        Step::reads("check the permission", "to delete the StatefulSet, before any broker stops")
-            .run(restart::dry_run_delete_stateful_set(target))
-            .done("permission checked");
-    let detail = "keeps volumes and Services; Helm creates it again";
-    let delete_set = Step::changes("delete the StatefulSet", detail)
-        .wait(Condition::Deleted(names.pods.clone()))
-        .run(kubectl::delete(target, &[Kind::StatefulSet.named(&target.stateful_set)]))
-        .done("StatefulSet deleted");
-
-    let mut steps = vec![check_permission];
-    steps.extend(delete::planner::stop(target, change.state));
-    steps.push(delete_set);
-    steps
+    ));
+    Ok(steps)
 }

@@ -10,8 +10,9 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::{self, HelmRelease};
 use crate::kube::kubectl;
-use crate::kube::target::Target;
+use crate::operations::removal;
 use crate::profile::{Profile, Release};
+use crate::release::live::Live;
 use crate::release::state::{ClusterState, recovery_note};
 use crate::text::mqctl;
 
@@ -21,8 +22,14 @@ const LONGEST_OPERATION: Duration = Duration::from_secs(600);
 /// Cleans up after a killed Helm. It leaves the status `pending-…`, and every later Helm command
 /// refuses to change such a release. `removes_brokers` says that the plan scales the StatefulSet
 /// down before this step.
-pub(crate) fn clear(target: &Target, state: &ClusterState, removes_brokers: bool) -> Option<Step> {
-    let release = state.release.as_ref().filter(|release| release.pending())?;
+///
+/// # Errors
+/// The release has to be uninstalled, and Kubernetes would delete its volumes.
+pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>, Failure> {
+    let target = state.target();
+    let Some(release) = state.release.get().filter(|release| release.pending()) else {
+        return Ok(None);
+    };
     let HelmRelease { revision, status, .. } = release;
     let cause = format!("Helm was interrupted at revision {revision} (`{status}`)");
 
@@ -37,9 +44,7 @@ pub(crate) fn clear(target: &Target, state: &ClusterState, removes_brokers: bool
 
     let step = if matches!(status.as_str(), "pending-install" | "uninstalling") {
         let detail = format!("{cause}; deletes pods and Services, keeps volumes");
-        Step::changes("uninstall the release", detail)
-            .run(helm::uninstall(target))
-            .done("release uninstalled")
+        removal::uninstall(state, Step::changes("uninstall the release", detail))?
     } else if is_rollback_harmful {
         let detail = format!("{cause}; keeps all other objects");
         Step::changes("delete the Helm release record", detail)
@@ -49,16 +54,15 @@ pub(crate) fn clear(target: &Target, state: &ClusterState, removes_brokers: bool
         let detail = format!(
             "{cause}; to the previous revision; restarts pods that differ from it, keeps volumes"
         );
-        Step::changes("roll back the release", detail)
-            .run(helm::rollback(target))
+        removal::roll_back(state, Step::changes("roll back the release", detail))
             .done("release rolled back")
     };
-    Some(step)
+    Ok(Some(step))
 }
 
 /// Whether an upgrade was interrupted while it recreated the StatefulSet.
 pub(crate) fn was_recreating(state: &ClusterState) -> bool {
-    state.evidence.as_ref().is_some_and(|object| recovery_note::saved_statefulset(object).is_some())
+    state.evidence.get().is_some_and(|object| recovery_note::saved_statefulset(object).is_some())
 }
 
 /// Refuses to continue if a Helm process may still run. It cannot if the mqctl process that held
@@ -71,7 +75,7 @@ pub(crate) fn require_no_running_helm(
     state: &ClusterState,
     now: Timestamp,
 ) -> Result<()> {
-    let Some(pending) = state.release.as_ref().filter(|release| release.pending()) else {
+    let Some(pending) = state.release.get().filter(|release| release.pending()) else {
         return Ok(());
     };
 

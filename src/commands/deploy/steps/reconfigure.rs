@@ -11,15 +11,14 @@ use super::distribution;
 use crate::chart::ChartRef;
 use crate::commands::deploy::release_change::ReleaseChange;
 use crate::commands::deploy::rollout;
-use crate::commands::lifecycle::restart::majorities::WaitForMajorities;
-use crate::engine::{Condition, Impact, Step};
-use crate::error::code::ErrorCode;
+use crate::engine::{Condition, Step};
+use crate::error::Failure;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
+use crate::kube::kubectl;
 use crate::kube::objects::pod::PodSpec;
-use crate::kube::{kubectl, restart};
+use crate::operations::roll::{Reason, Roll};
 use crate::profile::Release;
-use crate::rabbitmq::membership;
 use crate::release::drift;
 use crate::release::state::{BrokerPod, OUTDATED_PODS_ANNOTATION, PodState};
 
@@ -99,7 +98,7 @@ fn lacks_settings(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
 /// all of that revision. If it lacks a setting, every upgrade would restart it in vain.
 fn is_older_than_revision(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
     let started = pod.started.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
-    let deployed = change.state.release.as_ref().and_then(HelmRelease::started_at);
+    let deployed = change.state.release.get().and_then(HelmRelease::started_at);
     started.zip(deployed).is_some_and(|(started, deployed)| started < deployed)
 }
 
@@ -123,29 +122,22 @@ pub(crate) fn record_outdated_pods(change: &ReleaseChange<'_>) -> Option<Step> {
 }
 
 /// One step for each pod. They follow the wait for all brokers.
-pub(crate) fn restart_pods(change: &ReleaseChange<'_>, pods: &[&BrokerPod]) -> Vec<Step> {
-    let Release { profile, target, names } = change.release;
+pub(crate) fn restart_pods(
+    change: &ReleaseChange<'_>,
+    pods: &[&BrokerPod],
+) -> Result<Vec<Step>, Failure> {
+    let Release { profile, names, .. } = change.release;
+    let pods: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
+    let reason = Reason::NewConfiguration { brokers: profile.replicas };
+    let roll = Roll::new(change.state, reason, &pods)?;
 
-    let is_ephemeral = change.forecast.iter().any(|warning| warning.code == ErrorCode::Ephemeral);
-    let impact = if is_ephemeral { Impact::Destructive } else { Impact::Modifying };
-    let effect = if is_ephemeral {
-        "its data is in the pod and is lost"
-    } else if profile.replicas == 1 {
+    let effect = if profile.replicas == 1 {
         "clients cannot connect meanwhile"
     } else {
         "once all brokers and queue members run; queues with under 3 members pause"
     };
+    let detail = format!("loads the configuration; {effect}");
 
-    let mut steps = Vec::new();
-    for BrokerPod { name: pod, .. } in pods {
-        let detail = format!("loads the configuration; {effect}");
-        let step = Step::new(impact, format!("restart {pod}"), detail)
-            .repeat(membership::await_dispensable(target, pod, profile.replicas))
-            .action(WaitForMajorities { pod: pod.clone(), skips_small_queues: true })
-            .run(restart::restart_pod(target, pod))
-            .wait(Condition::Ready(names.pods.clone()))
-            .done(format!("{pod} restarted"));
-        steps.push(step);
-    }
-    steps
+    let restart = |pod: &&str| roll.restart(pod, &detail, Condition::Ready(names.pods.clone()));
+    Ok(pods.iter().map(restart).collect())
 }

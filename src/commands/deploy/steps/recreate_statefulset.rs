@@ -5,18 +5,20 @@
 use zeroize::Zeroizing;
 
 use super::pending_release::was_recreating;
-use crate::commands::deploy::preconditions::{drift_input, refusal};
+use crate::commands::deploy::preconditions::drift_input;
 use crate::commands::deploy::release_change::ReleaseChange;
 use crate::engine::Step;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{FieldChange, ManifestDiff};
-use crate::kube::{kubectl, recovery};
+use crate::kube::kubectl;
+use crate::operations::statefulset;
 use crate::profile::Release;
 use crate::release::drift;
 use crate::release::preview::UpgradePreview;
-use crate::release::state::{VolumeClaim, recovery_note};
+use crate::release::refusals::refusal;
+use crate::release::state::VolumeClaim;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units;
 use crate::text::mqctl;
@@ -115,15 +117,14 @@ pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
 
 /// Lets the step that runs Helm delete the saved manifest, which is not needed any more then.
 pub(crate) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
-    let ReleaseChange { release, state, .. } = *change;
-    let is_deployed = state.release.as_ref().is_some_and(HelmRelease::deployed);
+    let state = change.state;
+    let is_deployed = state.release.get().is_some_and(HelmRelease::deployed);
     let was_interrupted = was_recreating(state) || (is_deployed && state.stateful_set.is_none());
     if !was_interrupted && !recreates(change) {
         return step;
     }
 
-    let cleared = recovery_note::clear_note(&release.names.evidence, release.name());
-    step.run(recovery::apply_saved_statefulset(&release.target, &cleared))
+    statefulset::drop_saved_copy(state, step)
 }
 
 /// Deletes the StatefulSet without its pods. Its manifest is saved until Helm has created the new
@@ -131,7 +132,6 @@ pub(crate) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
 fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
     let Release { target, names, .. } = change.release;
     let set = change.state.stateful_set.as_ref()?;
-    let saved = recovery_note::save_statefulset(&names.evidence, &target.release, &set.manifest);
 
     let title = format!("StatefulSet {}", target.stateful_set);
     let notes = immutable_changes(changes).map(|field| {
@@ -141,13 +141,11 @@ fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step
     let step =
         Step::changes(&title, "deleted without its pods, for Helm to recreate; volumes are kept")
             .notes(notes)
-            .run(recovery::apply_saved_statefulset(target, &saved))
-            .run(recovery::delete_statefulset_keep_pods(target, &target.stateful_set))
             .done(format!(
                 "{title} deleted without its pods; saved in ConfigMap {}",
                 names.evidence
             ));
-    Some(step)
+    Some(statefulset::save_and_remove(change.state, step, &set.manifest))
 }
 
 /// Enlarges claims which are smaller than the template of their StatefulSet. They are older than

@@ -5,12 +5,11 @@
 use std::path::PathBuf;
 
 use super::{distribution, upgrade};
-use crate::commands::deploy::preconditions::{deletes_volumes, refusal, unread_queues};
 use crate::commands::deploy::release_change::ReleaseChange;
-use crate::commands::lifecycle::delete;
-use crate::engine::{Plan, Step, health, operator};
+use crate::engine::{Plan, Step, health};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
+use crate::operations::shutdown;
 use crate::profile::Release;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::membership::{self, Placement};
@@ -19,7 +18,9 @@ use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
 use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
 use crate::release::drift::DriftKind;
 use crate::release::health::queue_faults::{self, QueueFault};
-use crate::release::state::{BrokerPod, ClusterState};
+use crate::release::live::Live;
+use crate::release::refusals::{refusal, unread_queues};
+use crate::release::state::BrokerPod;
 use crate::system::units::{count, named};
 use crate::text::{Style, Text, mqctl, text};
 
@@ -29,8 +30,7 @@ pub(crate) struct ScaleInput<'a> {
     pub(crate) release: &'a Release,
     /// The number of replicas that the StatefulSet has now.
     pub(crate) live: u32,
-    /// If brokers leave, it also contains the pods and volumes beyond the desired number.
-    pub(crate) state: &'a ClusterState,
+    pub(crate) state: &'a Live,
     /// The answer of the first broker, or why it gave none.
     pub(crate) queues: Result<ClusterQueues, String>,
     /// The messages of each queue. They are counted only if brokers leave.
@@ -50,8 +50,8 @@ pub(crate) fn live_replicas(change: &ReleaseChange<'_>) -> Option<u32> {
 /// Refuses a change that the cluster is not ready for.
 ///
 /// # Errors
-/// The version changes too, a broker that has to leave cannot be reached, volumes would be deleted,
-/// or brokers leave and the queues are unknown or do not run.
+/// The version changes too, a broker that has to leave cannot be reached, or brokers leave and the
+/// queues are unknown or do not run.
 pub(crate) fn check(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Result<(), Failure> {
     require_only_scaling(change, input)?;
     if let Some(failure) = input.unreachable_member() {
@@ -59,12 +59,6 @@ pub(crate) fn check(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Resul
     }
     if !input.removes_brokers() {
         return Ok(());
-    }
-
-    if let Some(set) = &input.state.stateful_set
-        && let Some(failure) = deletes_volumes(&input.release.target, set, &["whenScaled"])
-    {
-        return Err(failure);
     }
     input.require_movable_queues()
 }
@@ -101,24 +95,30 @@ fn require_only_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> R
 
 /// Adds the steps for queue members and for leaving brokers to the plan that applies the profile
 /// with Helm.
-pub(crate) fn add_to(plan: &mut Plan, change: &ReleaseChange<'_>, input: Option<&ScaleInput<'_>>) {
+///
+/// # Errors
+/// Kubernetes would delete the volumes of the brokers that leave.
+pub(crate) fn add_to(
+    plan: &mut Plan,
+    change: &ReleaseChange<'_>,
+    input: Option<&ScaleInput<'_>>,
+) -> Result<(), Failure> {
     match input {
         Some(input) if input.removes_brokers() => {
-            let mut steps = input.remove_brokers();
-            steps.append(&mut plan.steps);
-            plan.steps = operator::add_steps(input.release, input.state, steps);
+            plan.steps.splice(0..0, input.remove_brokers()?);
             plan.warnings.extend(input.leaving().filter_map(|(_, pod)| input.loss_warning(&pod)));
         }
         _ => add_members(plan, change, input),
     }
 
-    let Some(input) = input else { return };
+    let Some(input) = input else { return Ok(()) };
     let desired = input.release.profile.replicas;
     if input.live != desired {
         plan.summary = format!("from {} to {}", input.live, count(desired, "broker"));
     }
     plan.notes.drift.retain(|difference| difference.kind != DriftKind::Replicas);
     plan.next_steps.extend(input.next_steps());
+    Ok(())
 }
 
 /// Adds the step that gives queues their members, right after the login has shown that the brokers
@@ -272,7 +272,7 @@ impl ScaleInput<'_> {
         Some(misplaced.count())
     }
 
-    fn remove_brokers(&self) -> Vec<Step> {
+    fn remove_brokers(&self) -> Result<Vec<Step>, Failure> {
         let Release { target, names, .. } = self.release;
 
         let mut steps = Vec::new();
@@ -281,14 +281,11 @@ impl ScaleInput<'_> {
         }
         steps.push(place_members(self.release, "move queue members", self.count_misplaced()));
 
-        let hook_waits =
-            self.state.pod_spec().is_some_and(|pod| delete::planner::waits_for_quorum(target, pod));
         for (ordinal, pod) in self.leaving() {
             steps.extend(self.forget(&pod));
-            let stop = delete::planner::stop_one(target, ordinal, hook_waits);
-            steps.push(Step { detail: "keeps its volume".to_owned(), ..stop });
+            steps.push(shutdown::stop_removed(self.state, ordinal)?);
         }
-        steps
+        Ok(steps)
     }
 
     /// Takes a broker out of the cluster. A pod that has never joined and does not run needs no

@@ -8,18 +8,19 @@ use crate::commands::definitions::backup::{self, SaveDefinitions};
 use crate::commands::deploy::release_change::{Operation, ReleaseChange};
 use crate::commands::deploy::{object_changes, upgrade_path};
 use crate::engine::{LocalChange, Step};
+use crate::error::Failure;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::profile::Profile;
 use crate::system::units;
 
-pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
+pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
     let mut steps = Vec::new();
     steps.extend(back_up_before_restart(change));
     steps.extend(upgrade_path::prepare_first_step(change));
-    steps.extend(distribution::shut_down(change));
+    steps.extend(distribution::shut_down(change)?);
     steps.extend(reset_fields(change));
-    steps
+    Ok(steps)
 }
 
 fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {

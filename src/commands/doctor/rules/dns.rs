@@ -36,7 +36,7 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
         ("selects none of its pods", Some(useless_selector(snapshot)?))
     };
 
-    let fix = match &snapshot.cluster.release {
+    let fix = match snapshot.cluster.release.get() {
         // A rollback to the current revision creates missing objects and changes nothing else.
         Some(release) if is_missing => {
             let name = snapshot.profile.release.as_str();

@@ -21,7 +21,7 @@ const LONGEST_OPERATION: u64 = 600;
 /// operation started recently, Helm may still be running.
 /// Source: helm issues 4558, 7476, 13570.
 pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
-    let release = snapshot.cluster.release.as_ref()?;
+    let release = snapshot.cluster.release.get()?;
     // A record that Helm cannot read must be repaired first, and has a finding of its own.
     if !release.pending() || snapshot.cluster.unusable_record.is_some() {
         return None;
@@ -68,7 +68,7 @@ pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
     let revision = unusable.record.revision();
     // After a failed uninstall or an interrupted Helm operation, every further command fails,
     // although the brokers run.
-    let is_stuck = snapshot.cluster.release.as_ref().is_some_and(HelmRelease::pending);
+    let is_stuck = snapshot.cluster.release.get().is_some_and(HelmRelease::pending);
 
     let title = format!(
         "Helm's record contains {} of {}, which this cluster does not serve",
@@ -113,7 +113,8 @@ pub(super) fn other_owner(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     // If Helm's answer could not be read, the release may exist.
-    let may_exist = snapshot.cluster.release.is_some() || !snapshot.unread(Layer::Helm).is_empty();
+    let may_exist =
+        snapshot.cluster.release.is_present() || !snapshot.unread(Layer::Helm).is_empty();
     let mut foreign: Vec<&Value> = vec![&snapshot.set, &snapshot.headless];
     foreign.retain(|object| match ownership::release_of(object) {
         Some(release) => release != snapshot.profile.release.as_str(),
@@ -146,7 +147,7 @@ pub(super) fn locked(snapshot: &Snapshot) -> Option<Finding> {
     // Another finding names the process already.
     if snapshot.cluster.recovery().is_some()
         || snapshot.cluster.unfinished(&snapshot.profile).is_some()
-        || snapshot.cluster.release.as_ref().is_some_and(HelmRelease::pending)
+        || snapshot.cluster.release.get().is_some_and(HelmRelease::pending)
     {
         return None;
     }

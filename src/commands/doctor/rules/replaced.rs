@@ -108,7 +108,7 @@ fn proof_of_replacement(
 
 /// Returns whether a revision of the release has added the broker.
 fn was_added(snapshot: &Snapshot, created: Timestamp) -> bool {
-    let revision = snapshot.cluster.release.as_ref().and_then(HelmRelease::started_at);
+    let revision = snapshot.cluster.release.get().and_then(HelmRelease::started_at);
     revision.is_some_and(|began| {
         let delay = created.0 - began.as_second();
         (-CLOCK_SKEW..MAX_CREATION_GAP).contains(&delay)

@@ -24,7 +24,8 @@ use crate::kube::target::Target;
 use crate::profile::draft::ProfileDraft;
 use crate::profile::{self, Profile, edit, record};
 use crate::release::credentials;
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
@@ -60,7 +61,7 @@ pub(super) fn run(
     let draft = parse(context, text, path)?;
     let profile = &draft.profile;
     let release = context.release(profile.clone())?;
-    let mut state = fetch_state(&context.tools, &StateQuery::new(&release, &[]))?;
+    let mut state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
 
     let files = read_files(&draft, may_replace(args, context))?;
     let detail = "restored from its record in the cluster".to_owned();
@@ -75,7 +76,7 @@ pub(super) fn run(
         secrets = found.secrets;
     }
 
-    let next_command = if state.release.is_some() { "status" } else { "install" };
+    let next_command = if state.release.is_present() { "status" } else { "install" };
     let plan = Plan {
         summary: about(profile),
         warnings: local_inputs(profile),

@@ -6,7 +6,6 @@ use clap::Args;
 use crate::commands::backup::schedule;
 use crate::commands::bindings::Bindings;
 use crate::commands::definitions::export_first;
-use crate::commands::deploy::preconditions::deletes_volumes;
 use crate::commands::deploy::steps::{pending_release, repair_record};
 use crate::commands::migrate;
 use crate::context::Context;
@@ -15,11 +14,11 @@ use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
 use crate::release::helm_records;
 use crate::release::helm_records::HelmRecords;
-use crate::release::observe::{StateQuery, fetch_all_objects, require_permissions};
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions};
 use crate::release::permissions::{DELETE_PERMISSIONS, PURGE_PERMISSIONS};
-use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
-use crate::text::mqctl;
+use crate::text::{Text, mqctl, text};
 use remains::Remains;
 
 pub mod planner;
@@ -72,6 +71,7 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     }
     let migration_step = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
     plan.steps.splice(0..0, migration_step);
+    plan.warnings.extend(suspension_notice(&state));
 
     if args.purge {
         let remains = Remains::find(context, &release, &state)?;
@@ -96,24 +96,34 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     context.run_plan(&plan, &mut SecretStore::default())
 }
 
+/// No start follows a deletion, so nothing resumes Argo CD or Flux.
+pub(crate) fn suspension_notice(live: &Live) -> Option<Text> {
+    let sync = live.git_sync.as_ref().filter(|sync| sync.stays_suspended())?;
+    let name = &live.release().profile.name;
+    Some(text![
+        format!("{sync} stays suspended.   remove {name} from Git, then: "),
+        sync.resume_command(live.target())
+    ])
+}
+
 /// Reads the release and plans its deletion.
 pub(crate) fn plan(
     context: &Context,
     release: &Release,
     args: &DeleteArgs,
-) -> Result<(Plan, ClusterState)> {
+) -> Result<(Plan, Live)> {
     let Release { profile, target, .. } = release;
     let mut permissions = DELETE_PERMISSIONS.to_vec();
     if args.purge {
         permissions.extend(PURGE_PERMISSIONS);
     }
-    let query = StateQuery::new(release, &permissions);
-    let state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
+    let query = StateQuery { lists_leftovers: true, ..StateQuery::new(release, &permissions) };
+    let state = lease::observe_when_free(context, &query)?;
     require_permissions(&state, target)?;
     planner::require_own_release(profile, &state)?;
 
     // Helm must be able to uninstall the release.
-    let records = match &state.release {
+    let records = match state.release.get() {
         Some(_) => helm_records::fetch(&context.tools, release)?,
         None => HelmRecords::default(),
     };
@@ -124,15 +134,8 @@ pub(crate) fn plan(
         None => pending_release::require_no_running_helm(release, &state, context.now())?,
     }
 
-    if !args.purge
-        && let Some(set) = &state.stateful_set
-        && let Some(refusal) = deletes_volumes(target, set, &["whenScaled", "whenDeleted"])
-    {
-        return Err(refusal.into());
-    }
-
     let timeout = context.timeout_or(profile.timeouts.boot);
-    let mut plan = planner::delete(release, &state, args.purge, timeout);
+    let mut plan = planner::delete(&state, args.purge, timeout)?;
     plan.steps.splice(0..0, repair_record::steps(release, &records));
     plan.steps.splice(0..0, schedule::delete(release, &state));
     Ok((plan, state))

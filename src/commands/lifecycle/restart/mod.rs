@@ -3,18 +3,12 @@
 use anyhow::Result;
 use clap::Args;
 
-use super::stop::read_all_objects;
-use crate::commands::deploy::preconditions::require_running_set;
+use super::stop;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::profile::{Profile, Release};
-use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::release::observe::require_permissions_for;
 use crate::release::{credentials, discovery};
-use crate::system::secret::SecretStore;
-use planner::RestartInput;
 
-pub(crate) mod majorities;
 mod planner;
 
 /// Restart the brokers one at a time
@@ -43,35 +37,11 @@ pub(crate) fn run(args: &RestartArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     context.require_tools_for(&release.target)?;
     let local = credentials::local(context, &release.profile)?;
-    let mut state = read_all_objects(context, &release)?;
-    let set = require_running_set(&release, &state)?;
+    let mut live = stop::observe(context, &release)?;
 
-    // The profile may have another number of replicas by now. `mqctl upgrade` applies that.
-    let release =
-        Release::new(Profile { replicas: set.replicas, ..release.profile }, release.target);
+    let plan = planner::restart(&live, context.timeout_or(release.profile.timeouts.boot))?;
+    require_permissions_for(plan.ops(), &live, &release.target)?;
 
-    let queues = fetch_queues(context, &release, state.ready().next())?;
-    let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let plan =
-        planner::restart(&RestartInput { release: &release, state: &state, set, queues, timeout })?;
-    require_permissions_for(plan.ops(), &state, &release.target)?;
-
-    let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
+    let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut live)?;
     context.run_plan(&plan, &mut credentials.secrets)
-}
-
-/// Asks the broker in this pod for all queues. The inner error is the reason why they are unknown.
-pub(crate) fn fetch_queues(
-    context: &Context,
-    release: &Release,
-    pod: Option<&str>,
-) -> Result<Result<ClusterQueues, String>> {
-    let Some(pod) = pod else { return Ok(Err("no broker is ready".to_owned())) };
-    let reply = context.tools.run(&queues::list(&release.target, pod), &SecretStore::default())?;
-    context.stop_if_interrupted()?;
-
-    Ok(queues::read(&reply).and_then(|cluster| match cluster.silent.first() {
-        Some(broker) => Err(format!("`{broker}` did not answer")),
-        None => Ok(cluster),
-    }))
 }

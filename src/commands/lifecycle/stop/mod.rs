@@ -9,13 +9,10 @@ use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::profile::Release;
 use crate::release::discovery;
-use crate::release::observe::{
-    StateQuery, fetch_all_objects, fetch_git_sync, require_permissions_for,
-};
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions_for};
 use crate::release::permissions::STOP_PERMISSIONS;
-use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
-use planner::StopInput;
 
 pub(crate) mod planner;
 
@@ -41,28 +38,25 @@ pub struct StopArgs {
 pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     context.require_tools_for(&release.target)?;
-    let state = read_all_objects(context, &release)?;
+    let live = observe(context, &release)?;
 
-    context.run_plan(&plan(context, &release, &state)?, &mut SecretStore::default())
+    context.run_plan(&plan(context, &live)?, &mut SecretStore::default())
 }
 
-pub(crate) fn plan(context: &Context, release: &Release, state: &ClusterState) -> Result<Plan> {
-    let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let input = StopInput { release, state, timeout };
+pub(crate) fn plan(context: &Context, live: &Live) -> Result<Plan> {
+    let timeout = context.timeout_or(live.release().profile.timeouts.boot);
     let now = context.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-    let plan = planner::stop(&input, context.user(), now)?;
-    require_permissions_for(plan.ops(), state, &release.target)?;
+    let plan = planner::stop(live, timeout, context.user(), now)?;
+    require_permissions_for(plan.ops(), live, live.target())?;
     Ok(plan)
 }
 
-/// Reads all objects of the release as soon as no other mqctl process changes it. Refuses if Helm
-/// may be running.
-pub(crate) fn read_all_objects(context: &Context, release: &Release) -> Result<ClusterState> {
+/// Observes the release as soon as no other mqctl process changes it. Refuses if Helm may be
+/// running.
+pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
     discovery::require_stateful_set(release)?;
 
-    let query = StateQuery::new(release, &STOP_PERMISSIONS);
-    let mut state = lease::fetch_when_free(context, &query, fetch_all_objects)?;
-    pending_release::require_no_running_helm(release, &state, context.now())?;
-    fetch_git_sync(&context.tools, &release.target, &mut state)?;
-    Ok(state)
+    let live = lease::observe_when_free(context, &StateQuery::new(release, &STOP_PERMISSIONS))?;
+    pending_release::require_no_running_helm(release, &live, context.now())?;
+    Ok(live)
 }

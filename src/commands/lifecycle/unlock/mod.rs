@@ -10,9 +10,8 @@ use crate::helm::HelmRelease;
 use crate::kube::operation_record::OperationKind;
 use crate::release::discovery;
 use crate::release::helm_records;
-use crate::release::observe::{
-    StateQuery, fetch_interrupted_upgrade, fetch_recovery_note, fetch_state, require_permissions,
-};
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions};
 use crate::release::permissions::UNLOCK_PERMISSIONS;
 use crate::release::state::Unfinished;
 use crate::system::secret::SecretStore;
@@ -46,7 +45,7 @@ pub(crate) fn run(args: &UnlockArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     context.require_tools_for(&release.target)?;
     let query = StateQuery::new(&release, &UNLOCK_PERMISSIONS);
-    let mut state = fetch_state(&context.tools, &query)?;
+    let state = Live::observe(&context.tools, &query)?;
 
     // Only the record tells that a broker is stopped, or that its claim is about to be replaced.
     if let Some(kind @ (OperationKind::Backup | OperationKind::MoveVolumes)) =
@@ -59,14 +58,12 @@ pub(crate) fn run(args: &UnlockArgs, context: &Context) -> Result<ExitCode> {
     require_permissions(&state, &release.target)?;
 
     // If Helm cannot use a record, the commands that clear the release make it worse.
-    if state.release.as_ref().is_some_and(HelmRelease::pending) {
+    if state.release.get().is_some_and(HelmRelease::pending) {
         let records = helm_records::fetch(&context.tools, &release)?;
         if let Some(refusal) = repair_record::refusal(&release, &records, "upgrade") {
             return Err(refusal.into());
         }
     }
 
-    fetch_interrupted_upgrade(&context.tools, &release, &mut state)?;
-    fetch_recovery_note(&context.tools, &query, &mut state)?;
-    context.run_plan(&planner::unlock(&release, &state), &mut SecretStore::default())
+    context.run_plan(&planner::unlock(&state)?, &mut SecretStore::default())
 }

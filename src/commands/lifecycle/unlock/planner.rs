@@ -3,10 +3,12 @@
 
 use crate::commands::deploy::steps::pending_release;
 use crate::engine::{LeaseRequest, Plan, Step};
+use crate::error::Failure;
 use crate::kube::operation_record::OperationKind;
-use crate::kube::{kubectl, recovery, restart};
-use crate::profile::Release;
-use crate::release::state::{Baseline, ClusterState, recovery_note};
+use crate::kube::restart;
+use crate::operations::statefulset;
+use crate::release::live::Live;
+use crate::release::state::Baseline;
 use crate::text::{Text, mqctl, text};
 
 /// Plans an unlock. The plan is empty if the release is not locked and no Helm operation was
@@ -14,7 +16,8 @@ use crate::text::{Text, mqctl, text};
 ///
 /// mqctl takes over the Lease, even from a running process, and releases it at the end. No other
 /// process can acquire it in between.
-pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
+pub(crate) fn unlock(state: &Live) -> Result<Plan, Failure> {
+    let release = state.release();
     let name = &release.profile.name;
     let is_expired = state.lease.as_ref().is_some_and(|lease| lease.is_expired);
     let mut steps = Vec::new();
@@ -34,7 +37,7 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
     }
 
     // mqctl cannot see the processes of other computers.
-    if let Some(helm_release) = &state.release
+    if let Some(helm_release) = state.release.get()
         && helm_release.pending()
         && !is_expired
     {
@@ -45,8 +48,8 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
     }
 
     // The holder may go on changing the release. That matters only to a step that changes it too.
-    let mut repairs = Vec::from_iter(pending_release::clear(&release.target, state, false));
-    repairs.extend(restore_stateful_set(release, state));
+    let mut repairs = Vec::from_iter(pending_release::clear(state, false)?);
+    repairs.extend(restore_stateful_set(state));
     let baseline = if repairs.is_empty() { Baseline::default() } else { state.baseline.clone() };
     steps.extend(repairs);
 
@@ -56,7 +59,7 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
     }
 
     let next = text!["unlocked.   ", mqctl!["status", name], "     ", mqctl!["install", name]];
-    Plan {
+    Ok(Plan {
         summary: "unlock".to_owned(),
         warnings,
         no_change_message: "nothing to unlock: no process holds a lock".into(),
@@ -70,18 +73,14 @@ pub(crate) fn unlock(release: &Release, state: &ClusterState) -> Plan {
             additional: None,
         }),
         ..Plan::new("unlock", release, state, steps)
-    }
+    })
 }
 
 /// Restores the StatefulSet that an interrupted upgrade has deleted in order to recreate it.
-fn restore_stateful_set(release: &Release, state: &ClusterState) -> Option<Step> {
-    let Release { target, names, .. } = release;
-    let saved = state.awaits_stateful_set()?;
-    let cleared = recovery_note::clear_note(&names.evidence, release.name());
+fn restore_stateful_set(live: &Live) -> Option<Step> {
+    let saved = live.awaits_stateful_set()?;
 
-    let title = format!("StatefulSet {}", names.stateful_set);
-    let step = Step::changes(&title, "restored as it was before the upgrade; pods keep running")
-        .run(kubectl::reclaim_fields(target, saved.to_string()))
-        .run(recovery::apply_saved_statefulset(target, &cleared));
-    Some(step.done(format!("{title} restored")))
+    let title = format!("StatefulSet {}", live.names().stateful_set);
+    let step = Step::changes(&title, "restored as it was before the upgrade; pods keep running");
+    Some(statefulset::restore(live, step, &saved).done(format!("{title} restored")))
 }

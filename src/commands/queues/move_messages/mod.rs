@@ -11,7 +11,7 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Release;
 use crate::release::discovery;
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::observe::StateQuery;
 use crate::release::permissions::IMPORT_PERMISSIONS;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
@@ -55,7 +55,8 @@ pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, name.as_deref())?;
     context.require_tools_for(&release.target)?;
     let query = StateQuery::new(&release, &IMPORT_PERMISSIONS);
-    let state = lease::fetch_when_free(context, &query, fetch_state)?;
+    let state = lease::observe_when_free(context, &query)?;
+    let release = state.release().clone();
 
     let names: Vec<&str> = std::iter::once(queue.as_str()).chain(args.to.as_deref()).collect();
     let prepare = || {

@@ -13,7 +13,8 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::rabbitmq::broker::Function;
 use crate::release::discovery;
-use crate::release::observe::{StateQuery, fetch_state};
+use crate::release::live::Live;
+use crate::release::observe::StateQuery;
 use crate::release::permissions::IMPORT_PERMISSIONS;
 use crate::system::units::count;
 use crate::ui::{output, prompt};
@@ -50,7 +51,8 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, name.as_deref())?;
     context.require_tools_for(&release.target)?;
 
-    let state = fetch_state(&context.tools, &StateQuery::new(&release, &IMPORT_PERMISSIONS))?;
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &IMPORT_PERMISSIONS))?;
+    let release = state.release().clone();
     let candidates = Candidates::fetch(context, &release, &state, &[queue])?;
     let queue = candidates.select(queue, vhost.as_deref())?;
 

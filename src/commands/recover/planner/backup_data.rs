@@ -9,7 +9,7 @@ use crate::commands::recover::evidence::broker_reading::MetadataStore;
 use crate::commands::recover::evidence::shutdown_order::Confidence;
 use crate::commands::recover::strategy::Strategy;
 use crate::engine::{Condition, Step};
-use crate::kube::helper_pod::HelperPod;
+use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::objects::Kind;
 use crate::kube::{kubectl, recovery};
 use crate::system::process::StdinPart;
@@ -111,8 +111,8 @@ impl Recovery<'_> {
             .iter()
             .filter_map(|(pod, script)| self.helper_pod(pod, script, seconds))
             .collect();
-        let objects: Vec<_> = helpers.iter().map(|(name, _)| Kind::Pod.named(name)).collect();
-        let delete = kubectl::delete(self.target, &objects);
+        let names: Vec<&str> = helpers.iter().map(|(name, _)| *name).collect();
+        let delete = helper_pod::delete(self.target, &names);
         let timeout = Duration::from_secs((seconds + START_SECONDS).into());
 
         // A helper pod that an earlier run has left would not run again.

@@ -11,6 +11,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::{kubectl, recovery};
+use crate::operations::{roll, start, statefulset};
 use crate::profile::Release;
 use crate::release::state::PodState;
 use crate::system::process::StdinPart;
@@ -62,11 +63,10 @@ impl Recovery<'_> {
         let list = self.held_pods().join(", ");
         let detail = format!("StatefulSet {set} recreated from ordinal {start} on");
         let step = Step::changes(format!("hold back {list}"), detail);
-        Ok(self
+        let step = self
             .recreate_statefulset(step, &without_replicas, |_| false)
-            .run(recovery::require_ordinals(self.target, set, start))
-            .run(kubectl::scale(self.target, u32::try_from(count).unwrap_or(u32::MAX)))
-            .done(format!("{list} held back")))
+            .run(recovery::require_ordinals(self.target, set, start));
+        Ok(start::start_first(self.state, step, count).done(format!("{list} held back")))
     }
 
     /// Returns the step that holds lost members back until the cluster has forgotten them. The
@@ -75,14 +75,13 @@ impl Recovery<'_> {
         let lost = self.still_lost();
         let names = lost.join(", ");
         if !self.has_gate() {
-            let set = &self.names.stateful_set;
             let step = Step::changes(
                 format!("hold back {names}"),
                 "the StatefulSet is absent until it is forgotten",
             )
-            .run(recovery::delete_statefulset_keep_pods(self.target, set))
             .done(format!("{names} held back"));
-            return self.delete_pods(self.delete_separate_volumes(step), &lost);
+            let step = statefulset::remove(self.state, step);
+            return roll::delete_stuck_pods(self.state, self.delete_separate_volumes(step), &lost);
         }
 
         let step = Step::changes(format!("hold back {names}"), "until it is forgotten")
@@ -92,7 +91,7 @@ impl Recovery<'_> {
 
         let past_the_gate =
             self.pods_where(|pod| lost.contains(&pod.name) && pod.state != PodState::HeldBack);
-        self.delete_pods(step, &past_the_gate)
+        roll::delete_stuck_pods(self.state, step, &past_the_gate)
     }
 
     /// Returns the pods that are held back, in the order of their ordinals.
@@ -145,11 +144,11 @@ impl Recovery<'_> {
             let starts_first = self.details.first.contains(&pod.name);
             pod.needs_recreation() || (pod.state != PodState::HeldBack && !starts_first)
         });
-        let step = self.delete_pods(step, &recreated);
+        let step = roll::delete_stuck_pods(self.state, step, &recreated);
 
-        let replicas = self.profile.replicas;
+        let replicas = self.state.size();
         if self.state.stateful_set.as_ref().is_some_and(|set| set.replicas < replicas) {
-            return step.run(kubectl::scale(self.target, replicas));
+            return start::start_first(self.state, step, self.names.pods.len());
         }
         step
     }
@@ -236,9 +235,8 @@ impl Recovery<'_> {
 
         let set = &self.names.stateful_set;
         let detail = "recreated with all its ordinals; running pods stay";
-        Step::changes(format!("StatefulSet {set}"), detail)
-            .run(recovery::delete_statefulset_keep_pods(self.target, set))
-            .run(self.apply(&manifest))
+        let step = Step::changes(format!("StatefulSet {set}"), detail);
+        statefulset::recreate(self.state, step, &[], &manifest)
             .try_run(self.mark_statefulset())
             .done(format!("StatefulSet {set} has all its ordinals"))
     }

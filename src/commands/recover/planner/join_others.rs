@@ -6,6 +6,7 @@ use super::start_first::ForceBootMethod;
 use crate::commands::recover::strategy::{self, Strategy};
 use crate::engine::{Condition, Step};
 use crate::kube::recovery;
+use crate::operations::statefulset;
 use crate::rabbitmq::membership::{self, Placement};
 use crate::release::state::PodState;
 
@@ -136,7 +137,7 @@ impl Recovery<'_> {
         let place = membership::place_members(
             self.target,
             pod,
-            self.profile.replicas,
+            self.state.size(),
             Placement::QueuesWithTooFewMembers,
         );
         let detail = "one at a time, each after the one before has all messages";
@@ -208,8 +209,8 @@ impl Recovery<'_> {
 
         let title = format!("StatefulSet {}", self.names.stateful_set);
         let restore = Step::changes(&title, "removes the force boot; its pod restarts once")
-            .run(self.apply(&self.desired))
             .done(format!("{title} is as it was"));
+        let restore = statefulset::apply(self.state, restore, &self.desired);
 
         let mut steps = vec![wait, restore];
         if self.uses_chart_value() {

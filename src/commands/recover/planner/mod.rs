@@ -22,9 +22,11 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{self, stateful_set};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::kube::{annotations, kubectl, recovery};
+use crate::kube::{annotations, recovery};
+use crate::operations::statefulset;
 use crate::profile::{Profile, Release};
 use crate::release::credentials::UnfinishedRotation;
+use crate::release::live::Live;
 use crate::release::state::recovery_note::{self, RecoveryInProgress, clear_note};
 use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::system::units::{count, format_duration};
@@ -50,7 +52,7 @@ pub struct RecoveryInput<'a> {
     /// The name of the command: `recover` or `force-boot`.
     pub command: &'static str,
     pub release: &'a Release,
-    pub state: &'a ClusterState,
+    pub state: &'a Live,
     pub evidence: &'a Evidence,
     pub strategy: Strategy,
     pub details: &'a StrategyDetails,
@@ -74,7 +76,7 @@ struct Recovery<'a> {
     profile: &'a Profile,
     target: &'a Target,
     names: &'a ResourceNames,
-    state: &'a ClusterState,
+    state: &'a Live,
     evidence: &'a Evidence,
     details: &'a StrategyDetails,
     /// The StatefulSet as it has to be at the end.
@@ -219,7 +221,7 @@ impl Recovery<'_> {
     }
 
     fn all_ready(&self) -> Step {
-        let title = format!("{} ready", count(self.profile.replicas, "broker"));
+        let title = format!("{} ready", count(self.state.size(), "broker"));
         let detail = format!("up to {}", format_duration(self.input.timeout));
         Step::reads(title, detail).wait(Condition::AllReady)
     }
@@ -287,25 +289,8 @@ impl Recovery<'_> {
         stays: impl Fn(&BrokerPod) -> bool,
     ) -> Step {
         let recreated = self.pods_where(|pod| pod.state != PodState::Ready && !stays(pod));
-
-        let step =
-            step.run(recovery::delete_statefulset_keep_pods(self.target, &self.names.stateful_set));
-        self.delete_pods(step, &recreated)
-            .run(self.apply(manifest))
+        statefulset::recreate(self.state, step, &recreated, manifest)
             .try_run(self.mark_statefulset())
-    }
-
-    fn delete_pods(&self, step: Step, pods: &[String]) -> Step {
-        if pods.is_empty() {
-            return step;
-        }
-        step.run(recovery::delete_pods_and_wait(self.target, pods))
-    }
-
-    /// Applies the manifest as the field manager `helm`, so that the next Helm upgrade finds no
-    /// conflict.
-    fn apply(&self, manifest: &Value) -> Op {
-        kubectl::reclaim_fields(self.target, manifest.to_string())
     }
 }
 
@@ -351,7 +336,7 @@ fn desired_statefulset(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
     if input.strategy != Strategy::Replace {
         set["spec"]["podManagementPolicy"] = json!("Parallel");
     }
-    set["spec"]["replicas"] = json!(input.release.names.pods.len());
+    set["spec"]["replicas"] = json!(input.state.size());
     if let Some(Value::Object(annotations)) = set.pointer_mut("/metadata/annotations") {
         annotations.remove(annotations::RECOVERY_ANNOTATION);
     }
@@ -372,7 +357,7 @@ fn original_statefulset(input: &RecoveryInput<'_>) -> Option<Value> {
     if input.state.pods.is_empty() {
         return None;
     }
-    recovery_note::saved_statefulset(input.state.evidence.as_ref()?)
+    recovery_note::saved_statefulset(input.state.evidence.get()?)
 }
 
 /// Returns the step that makes the headless Service publish pods that are not ready, because

@@ -5,11 +5,12 @@ use serde_json::{Value, json};
 
 use super::{Recovery, RecoveryInput};
 use crate::commands::recover::evidence::metadata_repair::MetadataRepair;
-use crate::engine::{Condition, Step};
+use crate::engine::Step;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
+use crate::operations::statefulset;
 use crate::rabbitmq::broker::Function;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::versions::Series;
@@ -76,10 +77,8 @@ impl Recovery<'_> {
 
         let detail = format!("sets {} in StatefulSet {}", self.image(), self.names.stateful_set);
         let step = Step::changes("stop all brokers", detail);
-        self.apply_as_parallel(step, &without_replicas)
-            .run(recovery::delete_pods_with_short_grace(self.target, &self.names.pods))
-            .wait(Condition::Deleted(self.names.pods.clone()))
-            .done("all brokers stopped")
+        let step = self.apply_as_parallel(step, &without_replicas);
+        statefulset::clear_pods(self.state, step).done("all brokers stopped")
     }
 
     /// Returns the step that writes the feature flags to the volumes of brokers that do not run.
@@ -119,12 +118,10 @@ impl Recovery<'_> {
             && set.parallel
             && set.spec.ordinals.is_none()
         {
-            return step.run(self.apply(manifest));
+            return statefulset::apply(self.state, step, manifest);
         }
 
-        step.run(recovery::delete_statefulset_keep_pods(self.target, &self.names.stateful_set))
-            .run(self.apply(manifest))
-            .try_run(self.mark_statefulset())
+        statefulset::recreate(self.state, step, &[], manifest).try_run(self.mark_statefulset())
     }
 
     pub(super) fn image(&self) -> String {

@@ -8,6 +8,7 @@ use crate::engine::Impact;
 use crate::engine::Step;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::recovery;
+use crate::operations::roll;
 use crate::release::catalogue::FileKind;
 
 impl Recovery<'_> {
@@ -30,7 +31,7 @@ impl Recovery<'_> {
 
         // The new pods start at once. The old ones would wait for the end of their back-off.
         pods.retain(|pod| self.details.first.contains(pod));
-        let last = steps.pop().map(|step| self.delete_pods(step, &pods));
+        let last = steps.pop().map(|step| roll::delete_stuck_pods(self.state, step, &pods));
         steps.extend(last);
         Ok(steps)
     }

@@ -12,6 +12,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
 use crate::kube::op::Effect;
 use crate::kube::{kubectl, recovery};
+use crate::operations::{roll, statefulset};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueType};
 use crate::rabbitmq::{membership, pod_of};
 use crate::release::state::PodState;
@@ -91,18 +92,16 @@ impl Replacement<'_> {
     }
 
     fn stop_broker(&self) -> Step {
-        let Recovery { target, names, .. } = self.recovery;
-        let pods = [self.pod.to_owned()];
-        let (delete, detail) = if self.is_node_lost() {
-            (recovery::delete_pods_by_force(target, &pods), "by force: its node must stay off")
+        let Self { recovery, pod, .. } = *self;
+        let detail = if self.is_node_lost() {
+            "by force: its node must stay off"
         } else {
-            (recovery::delete_pods_and_wait(target, &pods), "the other pods keep running")
+            "the other pods keep running"
         };
 
-        Step::changes(format!("delete pod {} and the StatefulSet", self.pod), detail)
-            .run(recovery::delete_statefulset_keep_pods(target, &names.stateful_set))
-            .run(delete)
-            .done(format!("{} stopped", self.pod))
+        let step = Step::changes(format!("delete pod {pod} and the StatefulSet"), detail);
+        let step = statefulset::remove(recovery.state, step);
+        roll::give_up_pod(recovery.state, step, pod).done(format!("{pod} stopped"))
     }
 
     fn forget(&self) -> Step {
@@ -170,8 +169,8 @@ impl Replacement<'_> {
         let Self { recovery, pod, .. } = *self;
         let peer = recovery.evidence.name_of(recovery.earliest_pod());
 
-        Step::changes(format!("start {pod} without data"), "it joins the cluster")
-            .run(recovery.apply(&recovery.desired))
+        let step = Step::changes(format!("start {pod} without data"), "it joins the cluster");
+        statefulset::apply(recovery.state, step, &recovery.desired)
             .try_run(recovery.mark_statefulset())
             .wait(Condition::Booted(vec![pod.to_owned()]))
             .repeat(membership::join(recovery.target, pod, &peer))

@@ -11,6 +11,7 @@ use crate::engine::{Condition, Impact, Step};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::{kubectl, recovery};
+use crate::operations::{roll, statefulset};
 use crate::rabbitmq::broker::Function;
 
 /// The file that says that this pod has already forced a boot. In the built-in chart `/tmp` is a
@@ -124,9 +125,8 @@ impl Recovery<'_> {
         if self.desired.pointer("/spec/updateStrategy/rollingUpdate").is_some() {
             step = step.run(recovery::update_on_delete(self.target, set));
         }
-        Ok(step
-            .run(self.apply(&self.statefulset_with_force_boot()?))
-            .run(recovery::delete_pods_and_wait(self.target, &[pod.to_owned()]))
+        let step = statefulset::apply(self.state, step, &self.statefulset_with_force_boot()?);
+        Ok(roll::delete_stuck_pods(self.state, step, &[pod.to_owned()])
             .done(format!("{pod} starts with a force boot")))
     }
 
@@ -168,8 +168,8 @@ impl Recovery<'_> {
             &self.names.stateful_set,
             start,
         ));
-        self.add_revision(step, self.details.first.len(), true)
-            .run(recovery::delete_pods_and_wait(self.target, &[pod.to_owned()]))
+        let step = self.add_revision(step, self.details.first.len(), true);
+        roll::delete_stuck_pods(self.state, step, &[pod.to_owned()])
             .done(format!("{pod} starts with the chart's force boot"))
     }
 
@@ -181,14 +181,19 @@ impl Recovery<'_> {
 
         let chart = profile.chart_source(Path::new(""));
         let stdin = profile.values_for_stdin(&values);
-        step.run(helm::upgrade_install(self.target, &chart, stdin, profile.timeouts.install))
+        roll::by_controller(self.state, step).run(helm::upgrade_install(
+            self.target,
+            &chart,
+            stdin,
+            profile.timeouts.install,
+        ))
     }
 
     /// Returns the step that deletes Helm's record of an interrupted revision, because Helm creates
     /// no new revision after it. A rollback would start pods that are held back.
     pub(super) fn delete_failed_revision(&self) -> Option<Step> {
         let release =
-            self.state.release.as_ref().filter(|release| release.is_interrupted_upgrade())?;
+            self.state.release.get().filter(|release| release.is_interrupted_upgrade())?;
         let revision = &release.revision;
 
         let detail = format!("of the interrupted revision {revision}; no other object is changed");

@@ -4,7 +4,7 @@ use super::Recovery;
 use crate::commands::recover::evidence::BrokerEvidence;
 use crate::commands::recover::evidence::broker_reading::MetadataStore;
 use crate::engine::Step;
-use crate::kube::{kubectl, recovery};
+use crate::operations::{roll, start};
 use crate::rabbitmq::membership;
 use crate::release::state::PodState;
 
@@ -19,7 +19,7 @@ impl Recovery<'_> {
             Some(set) if set.parallel && !self.is_left_changed() => {
                 steps.extend(open_gate);
                 steps.extend(self.recreate_stuck_pods());
-                if set.replicas < self.profile.replicas {
+                if set.replicas < self.state.size() {
                     steps.push(self.scale_up());
                 }
             }
@@ -74,9 +74,8 @@ impl Recovery<'_> {
 
         let list = pods.join(", ");
         let step = Step::changes(format!("recreate {list}"), "starts their brokers; volumes stay")
-            .run(recovery::delete_pods_and_wait(self.target, &pods))
             .done(format!("{list} recreated"));
-        Some(step)
+        Some(roll::delete_stuck_pods(self.state, step, &pods))
     }
 
     fn needs_new_start(&self, pod: &str) -> bool {
@@ -84,9 +83,8 @@ impl Recovery<'_> {
     }
 
     fn scale_up(&self) -> Step {
-        Step::changes("start all brokers", "")
-            .run(kubectl::scale(self.target, self.profile.replicas))
-            .done("all brokers started")
+        let step = Step::changes("start all brokers", "").done("all brokers started");
+        start::start_first(self.state, step, self.names.pods.len())
     }
 
     /// The StatefulSet is recreated because `podManagementPolicy` is immutable.

@@ -1,0 +1,100 @@
+//! The checks that keep the data when pods go away.
+
+use serde_json::json;
+
+use crate::engine::{Impact, Step};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::kube::target::Target;
+use crate::release::lint::{self, LintWarning};
+use crate::release::live::Live;
+use crate::release::refusals::refusal;
+use crate::text::Text;
+
+/// The fields of a StatefulSet's `persistentVolumeClaimRetentionPolicy`.
+pub(super) const WHEN_SCALED: &str = "whenScaled";
+pub(super) const WHEN_DELETED: &str = "whenDeleted";
+
+/// Refuses an operation during which Kubernetes would delete the volumes. `events` are the fields
+/// of the retention policy that the operation triggers.
+pub(super) fn require_retained_volumes(live: &Live, events: &[&str]) -> Result<(), Failure> {
+    let Some(message) =
+        live.stateful_set_spec().and_then(|spec| deletion(live.target(), spec, events))
+    else {
+        return Ok(());
+    };
+
+    let policy: serde_json::Map<_, _> =
+        events.iter().map(|event| ((*event).to_owned(), json!("Retain"))).collect();
+    let patch = json!({"spec": {"persistentVolumeClaimRetentionPolicy": policy}}).to_string();
+
+    let target = live.target();
+    let hint = target.kubectl(&["patch", "statefulset", &target.stateful_set, "--patch", &patch]);
+    Err(refusal(ErrorCode::Retention, &message).hint(hint))
+}
+
+/// Says that Kubernetes deletes the volumes at one of these events, if it does.
+pub(super) fn deletion(target: &Target, spec: &StatefulSetSpec, events: &[&str]) -> Option<String> {
+    let event = events.iter().find(|event| spec.deletes_claims(event))?;
+    Some(format!(
+        "Kubernetes deletes the volumes of `{}` when its brokers stop (`{event}: Delete`)",
+        target.release
+    ))
+}
+
+/// Refuses to delete pods if the brokers would come back without their data. `action` is the
+/// subject of a sentence, such as "a stop".
+pub(super) fn require_lasting_data(live: &Live, action: &str) -> Result<(), Failure> {
+    let Some(DataInPods { code, reason, fix }) = DataInPods::find(live) else { return Ok(()) };
+
+    let message = format!("`{}` {reason}, and {action} deletes them", live.target().release);
+    Err(refusal(code, &message).hint(fix))
+}
+
+/// Makes a step that deletes pods destructive if the brokers would come back without their data.
+/// This is for operations that can't refuse, because they may be the only way out.
+pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
+    let Some(DataInPods { reason, .. }) = DataInPods::find(live) else { return step };
+
+    let effect = format!(
+        "`{}` {reason}, so each pod that is deleted loses its messages, queues and users",
+        live.target().release
+    );
+    if !step.effects.contains(&effect) {
+        step.effects.push(effect);
+    }
+    step.impact = Impact::Destructive;
+    step
+}
+
+/// The reason why the data of a broker doesn't outlive its pod.
+struct DataInPods {
+    code: ErrorCode,
+    /// A predicate for the name of the release.
+    reason: &'static str,
+    fix: Text,
+}
+
+impl DataInPods {
+    fn find(live: &Live) -> Option<Self> {
+        if live.pods.is_empty() {
+            return None;
+        }
+
+        forecast(live).into_iter().find_map(|LintWarning { code, fix, .. }| {
+            let reason = match code {
+                ErrorCode::Ephemeral => "keeps its data in its pods",
+                ErrorCode::NodeName => "finds its data by the addresses of its pods",
+                _ => return None,
+            };
+            Some(Self { code, reason, fix })
+        })
+    }
+}
+
+/// The lint warnings for the StatefulSet as it is now.
+pub(super) fn forecast(live: &Live) -> Vec<LintWarning> {
+    let manifest = Vec::from_iter(live.manifest());
+    lint::beside(lint::of_profile(live.release(), &manifest), live, live.release())
+}

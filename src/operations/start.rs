@@ -1,0 +1,109 @@
+//! Starts brokers by scaling the StatefulSet up.
+
+use super::guards::{self, WHEN_SCALED};
+use super::kubectl::scale;
+use crate::engine::Step;
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::annotations::DELETED_BROKERS;
+use crate::kube::kubectl;
+use crate::profile::Release;
+use crate::release::live::Live;
+use crate::release::refusals::{refusal, require_installed};
+use crate::release::state::PodState;
+use crate::system::units::count;
+use crate::text::{Text, mqctl, text};
+
+/// Plans to start as many brokers as the release had before it was shut down. If they start in
+/// order, pod 0 is the first. It has stopped last, so on Mnesia it boots without the others.
+///
+/// # Errors
+/// The release is not installed, or all brokers would start empty: exit 78.
+pub(crate) fn start(live: &Live) -> Result<Step, Failure> {
+    let Release { target, names, .. } = live.release();
+    let set = require_installed(live.release(), live)?;
+    let size = live.size();
+
+    let brokers = count(size, "broker");
+    let order = if set.parallel || size == 1 { "all at once" } else { "one after the other" };
+    let mut step = Step::changes(format!("start {brokers}"), order)
+        .run(scale(target, size))
+        .done(format!("StatefulSet scaled to {brokers}"));
+
+    if set.replicas == 0 {
+        if !set.spec.volume_claim_templates.is_empty() && live.claims.is_empty() {
+            let message = format!(
+                "all volumes of `{}` are missing: the brokers would start empty",
+                target.release
+            );
+            return Err(needs_reinstall(live.release(), &message));
+        }
+        step.warnings.extend(live.without_volume(names).map(Text::from));
+    }
+
+    // From now on the StatefulSet has the number of brokers again.
+    if set.stopped.is_some() {
+        step = step.run(kubectl::note_stop(target, None));
+    }
+    if live.secret_annotations.deleted_brokers.is_some() {
+        step = forget_size(live, step);
+    }
+    Ok(step)
+}
+
+/// Like [`start`], for brokers that an earlier step of the same plan may have shut down.
+///
+/// # Errors
+/// As [`start`].
+pub(crate) fn start_again(live: &Live) -> Result<Step, Failure> {
+    let step = start(live)?;
+    if live.secret_annotations.deleted_brokers.is_some() {
+        return Ok(step);
+    }
+    Ok(forget_size(live, step))
+}
+
+fn forget_size(live: &Live, step: Step) -> Step {
+    step.try_run(kubectl::remove_annotation(live.target(), &live.names().secret, DELETED_BROKERS))
+}
+
+/// The refusal for a stopped release that has lost objects which only an installation creates.
+pub(crate) fn needs_reinstall(release: &Release, message: &str) -> Failure {
+    let name = &release.profile.name;
+    let hint = text![mqctl!["delete", name], " && ", mqctl!["install", name]]
+        .comment("keeps existing volumes, and writes the Secret from the secrets file");
+    refusal(ErrorCode::Volumes, message).hint(hint)
+}
+
+/// Adds the action that gives the StatefulSet the size that a deploy asks for. Surplus brokers
+/// must have left the cluster and stopped in earlier steps.
+///
+/// # Errors
+/// Kubernetes would delete the volumes of surplus brokers: exit 78.
+pub(crate) fn resize(live: &Live, step: Step, replicas: u32) -> Result<Step, Failure> {
+    if live.stateful_set.as_ref().is_some_and(|set| set.replicas > replicas) {
+        guards::require_retained_volumes(live, &[WHEN_SCALED])?;
+    }
+    Ok(step.run(scale(live.target(), replicas)))
+}
+
+/// Adds the action that starts the first `brokers` of a StatefulSet that an earlier step has
+/// created or scaled to zero. The plan starts the others later.
+pub(crate) fn start_first(live: &Live, step: Step, brokers: usize) -> Step {
+    step.run(scale(live.target(), u32::try_from(brokers).unwrap_or(u32::MAX)))
+}
+
+/// Withdraws the announcement of a full shutdown, which an interrupted stop has left on running
+/// pods.
+pub(crate) fn withdraw_announcement(live: &Live) -> Option<Step> {
+    let mut staying = live.pods.iter().filter(|pod| pod.state != PodState::Terminating);
+    if !staying.any(|pod| pod.full_stop_announced) {
+        return None;
+    }
+
+    let step =
+        Step::changes("withdraw the shutdown notice", "an interrupted stop left it on the pods")
+            .run(kubectl::withdraw_full_stop(live.target()))
+            .done("shutdown notice withdrawn");
+    Some(step)
+}

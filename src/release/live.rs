@@ -1,0 +1,177 @@
+//! A release as it is in the cluster, as opposed to what its profile asks for.
+
+use std::ops::{Deref, DerefMut};
+
+use serde_json::Value;
+
+use super::state::recovery_note::{self, RecoveryInProgress};
+use super::state::{BrokerPod, ClusterState};
+use crate::chart::ResourceNames;
+use crate::kube::rebuild_note::RebuildNote;
+use crate::kube::target::Target;
+use crate::profile::{Profile, Release, record};
+use crate::system::yaml;
+
+/// The size comes from objects that anyone in the namespace can edit, and decides how many names
+/// mqctl asks for and how many processes it starts.
+pub(super) const MAX_BROKERS: u32 = 64;
+
+/// The complete state of a release, with the number of brokers that it really has.
+///
+/// A profile may be out of date, or already describe the next change. So only a deploy may take
+/// the size from a profile's [`Release`], and all operations on brokers require this type instead.
+/// [`Live::observe`] reads it from the cluster.
+#[derive(Debug)]
+pub struct Live {
+    sized: Release,
+    state: ClusterState,
+}
+
+impl Live {
+    /// `desired` only says where the release is, and how large if the cluster has no trace of it.
+    pub fn new(desired: &Release, state: ClusterState) -> Self {
+        let size = state.size(&desired.profile);
+        Self { sized: desired.with_size(size), state }
+    }
+
+    /// Like `new`, but also counts the members that someone has scaled away by hand.
+    pub(super) fn with_all_members(desired: &Release, state: ClusterState) -> Self {
+        let size = state.member_count(&desired.profile);
+        Self { sized: desired.with_size(size), state }
+    }
+
+    /// The release with its real number of brokers, and their names.
+    pub fn release(&self) -> &Release {
+        &self.sized
+    }
+
+    pub(crate) fn target(&self) -> &Target {
+        &self.sized.target
+    }
+
+    pub(crate) fn names(&self) -> &ResourceNames {
+        &self.sized.names
+    }
+
+    /// The number of brokers, including those that are stopped at the moment.
+    pub(crate) fn size(&self) -> u32 {
+        self.sized.profile.replicas
+    }
+
+    pub(crate) fn into_state(self) -> ClusterState {
+        self.state
+    }
+
+    /// Splits off the objects that a rebuild deletes. What remains is the state that its
+    /// installation will find.
+    pub(crate) fn take_release(&mut self, note: &RebuildNote, tag: &str) -> Self {
+        Self { sized: self.sized.clone(), state: self.state.take_objects(note, tag) }
+    }
+}
+
+impl Deref for Live {
+    type Target = ClusterState;
+
+    fn deref(&self) -> &ClusterState {
+        &self.state
+    }
+}
+
+impl DerefMut for Live {
+    fn deref_mut(&mut self) -> &mut ClusterState {
+        &mut self.state
+    }
+}
+
+impl Release {
+    pub(super) fn with_size(&self, replicas: u32) -> Self {
+        // A Deployment has no numbered pods, and discovery has already found its only broker.
+        if replicas == self.profile.replicas || self.profile.is_deployment() {
+            return self.clone();
+        }
+        Self::new(Profile { replicas, ..self.profile.clone() }, self.target.clone())
+    }
+}
+
+impl ClusterState {
+    /// The manifest of the StatefulSet, or the copy that an unfinished operation has saved before
+    /// it deleted the StatefulSet.
+    pub(crate) fn manifest(&self) -> Option<Value> {
+        if let Some(set) = &self.stateful_set {
+            return Some(set.manifest.clone());
+        }
+
+        let evidence = self.evidence.get()?;
+        let of_recovery = RecoveryInProgress::read(evidence).map(|note| note.stateful_set);
+        of_recovery.or_else(|| recovery_note::saved_statefulset(evidence))
+    }
+
+    /// For `status` and `doctor`, which ask the brokers while they read the objects: the release
+    /// with the names of the brokers that it really has, if `asked` has others. Its profile stays as
+    /// it is, so that the difference shows as drift.
+    pub(crate) fn with_real_names(&self, asked: &Release) -> Option<Release> {
+        let names = asked.with_size(self.member_count(&asked.profile)).names;
+
+        // One correction is enough, even if the release is being scaled right now.
+        let is_first_answer = asked.names == asked.profile.names();
+        (is_first_answer && names != asked.names).then(|| Release { names, ..asked.clone() })
+    }
+
+    /// The number of brokers that the release has while it runs.
+    fn size(&self, profile: &Profile) -> u32 {
+        // A recovery changes `replicas` to hold brokers back.
+        let recovery = self.evidence.get().and_then(RecoveryInProgress::read);
+        if let Some(size) = recovery.and_then(|note| replicas_in(&note.stateful_set)) {
+            return size;
+        }
+
+        let before_shutdown = self.secret_annotations.deleted_brokers.and_then(plausible);
+        let last_known = before_shutdown.or(self.deployed_size()).unwrap_or(profile.replicas);
+
+        let Some(set) = &self.stateful_set else {
+            let highest_pod = self.pods.iter().filter_map(BrokerPod::ordinal).max();
+            let orphans = highest_pod.and_then(|ordinal| plausible(ordinal + 1)).unwrap_or(0);
+            let saved = self.manifest().as_ref().and_then(replicas_in);
+            return saved.unwrap_or(last_known.max(orphans));
+        };
+
+        if let Some(size) = set.stopped.as_ref().and_then(|stop| plausible(stop.replicas)) {
+            return size;
+        }
+
+        // A shutdown lowers `replicas` one at a time, and may have been interrupted.
+        let replicas = set.replicas.min(MAX_BROKERS);
+        if replicas == 0 || self.pods.iter().any(|pod| pod.full_stop_announced) {
+            return replicas.max(last_known);
+        }
+        replicas
+    }
+
+    /// The size, plus the brokers that `kubectl scale` has removed although they still belong to
+    /// the cluster. Runbooks for outages often do that. The profile alone is no evidence of such a
+    /// broker: mqctl must have deployed it, or its volume must exist.
+    pub(super) fn member_count(&self, profile: &Profile) -> u32 {
+        let with_volumes = || {
+            let claims = profile.names().claims;
+            let exists = |name: &String| self.claims.iter().any(|it| it.metadata.name == *name);
+            plausible(claims.iter().rposition(exists)? + 1)
+        };
+
+        let known = self.deployed_size().or_else(with_volumes).unwrap_or(0);
+        self.size(profile).max(known.min(profile.replicas))
+    }
+
+    /// The `replicas` of the profile that mqctl has deployed last.
+    fn deployed_size(&self) -> Option<u32> {
+        let text = record::decode(self.secret_annotations.profile.as_ref()?)?;
+        plausible(yaml::parse_lenient(&text).ok()?["replicas"].as_u64()?)
+    }
+}
+
+fn replicas_in(manifest: &Value) -> Option<u32> {
+    plausible(manifest["spec"]["replicas"].as_u64()?)
+}
+
+fn plausible(size: impl TryInto<u32>) -> Option<u32> {
+    size.try_into().ok().filter(|size| (1..=MAX_BROKERS).contains(size))
+}

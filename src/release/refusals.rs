@@ -1,0 +1,106 @@
+//! Refusals that commands and operations share, for a release that is not in the state they need.
+
+use super::state::{BrokerPod, BrokerSet, ClusterState, PodState};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::profile::{Profile, Release};
+use crate::text::mqctl;
+
+/// The error for a profile that does not match the cluster.
+pub(crate) fn refusal(code: ErrorCode, message: &str) -> Failure {
+    Failure::before_changes(ErrorKind::Mismatch, message).code(code)
+}
+
+/// Refuses to start brokers that a user has stopped by `mqctl stop`: only `mqctl start` does.
+///
+/// # Errors
+/// The user who stopped them, and when: exit 78, nothing changed.
+pub(crate) fn require_started(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    let Some(stopped) = state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) else {
+        return Ok(());
+    };
+    Err(scaled_to_zero(profile, state, &format!("`{}` is {stopped}", profile.release)))
+}
+
+/// Refuses a command that needs a running broker if the StatefulSet has zero replicas, no matter
+/// which program scaled it.
+///
+/// # Errors
+/// The user who stopped the brokers, or the command to run first: exit 78, nothing changed.
+pub(crate) fn require_brokers(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    require_started(profile, state)?;
+    if state.stateful_set.as_ref().is_none_or(|set| set.replicas > 0) {
+        return Ok(());
+    }
+
+    if let Some(unfinished) = state.unfinished(profile) {
+        return Err(unfinished.refusal());
+    }
+    let message = format!("`{}` has zero replicas, so no broker runs", profile.release);
+    Err(scaled_to_zero(profile, state, &message))
+}
+
+fn scaled_to_zero(profile: &Profile, state: &ClusterState, message: &str) -> Failure {
+    refusal(ErrorCode::ScaledToZero, message)
+        .hint(state.start_command(profile).comment("then the same command again"))
+}
+
+/// Returns the StatefulSet of a release that is installed and not stopped.
+///
+/// # Errors
+/// The command to run first: exit 78, nothing changed.
+pub(crate) fn require_running_set<'a>(
+    release: &Release,
+    state: &'a ClusterState,
+) -> Result<&'a BrokerSet, Failure> {
+    require_brokers(&release.profile, state)?;
+    require_installed(release, state)
+}
+
+/// Returns the StatefulSet, or the error that says why it is missing.
+pub(crate) fn require_installed<'a>(
+    release: &Release,
+    state: &'a ClusterState,
+) -> Result<&'a BrokerSet, Failure> {
+    let Release { profile, target, .. } = release;
+    if let Some(unfinished) = state.unfinished(profile)
+        && state.stateful_set.is_none()
+    {
+        return Err(unfinished.refusal());
+    }
+
+    state.stateful_set.as_ref().ok_or_else(|| {
+        let message =
+            format!("`{}` is not installed in namespace `{}`", target.release, target.namespace);
+        refusal(ErrorCode::NotInstalled, &message).hint(mqctl!["install", profile.name])
+    })
+}
+
+/// Returns the first pod that serves clients.
+///
+/// # Errors
+/// The release is stopped or not installed, or no broker is ready.
+pub(crate) fn require_ready_pod<'a>(
+    profile: &Profile,
+    state: &'a ClusterState,
+) -> Result<&'a BrokerPod, Failure> {
+    if let Some(pod) = state.pods.iter().find(|pod| pod.state == PodState::Ready) {
+        return Ok(pod);
+    }
+
+    require_brokers(profile, state)?;
+    let Profile { name, release, .. } = profile;
+    if state.stateful_set.is_none() && state.release.is_missing() {
+        let message = format!("`{release}` is not installed");
+        return Err(refusal(ErrorCode::NotInstalled, &message).hint(mqctl!["install", name]));
+    }
+
+    let message = format!("no broker of `{release}` is ready");
+    Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(mqctl!["doctor", name]))
+}
+
+/// Refuses to stop a broker because the queues are unknown.
+pub(crate) fn unread_queues(profile: &Profile, reason: &str) -> Failure {
+    let message = format!("cannot read which queues need which broker: {reason}");
+    Failure::before_changes(ErrorKind::Unreachable, message).hint(mqctl!["doctor", profile.name])
+}

@@ -1,0 +1,76 @@
+//! What a recorded call does to a release of three brokers.
+
+use stand_in::Call;
+
+pub(super) fn acquires_lease(call: &Call) -> bool {
+    call.verb() != "delete" && call.stdin.contains(r#""kind":"Lease""#)
+}
+
+pub(super) fn releases_lease(call: &Call) -> bool {
+    call.verb() == "delete" && call.is_lease_call()
+}
+
+/// `recover` notes what it has seen and tried before a broker's next start overwrites it. That only
+/// adds to mqctl's own ConfigMap.
+pub(super) fn saves_evidence(call: &Call) -> bool {
+    call.stdin.contains("evidence.json") || call.has("mqctl-tried")
+}
+
+pub(super) fn deploys(call: &Call) -> bool {
+    call.program == "helm" && call.verb() == "upgrade"
+}
+
+pub(super) fn scales_down(call: &Call) -> bool {
+    let is_fewer = |replicas: Option<u64>| replicas.is_some_and(|replicas| replicas < 3);
+    if call.verb() == "scale" {
+        return is_fewer(call.args.last().and_then(|replicas| replicas.parse().ok()));
+    }
+
+    let manifest = call.input();
+    manifest["kind"] == "StatefulSet" && is_fewer(manifest["spec"]["replicas"].as_u64())
+}
+
+/// Whether the call applies a StatefulSet that keeps its volumes when it is scaled down.
+pub(super) fn retains_volumes(call: &Call) -> bool {
+    call.input()["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Retain"
+}
+
+/// Whether the call deletes the StatefulSet together with the objects that it owns.
+pub(super) fn deletes_set(call: &Call) -> bool {
+    call.verb() == "uninstall" || (call.verb() == "delete" && call.fits("* statefulset/*"))
+}
+
+pub(super) fn changes_set(call: &Call) -> bool {
+    call.verb() == "scale"
+        || deletes_set(call)
+        || call.has("--cascade=orphan")
+        || call.input()["kind"] == "StatefulSet"
+}
+
+pub(super) fn deletes_broker_pod(call: &Call) -> bool {
+    let is_broker = |word: &String| word.starts_with("pod/") && !word.contains("-mqctl-");
+    call.verb() == "delete" && call.args.iter().any(is_broker)
+}
+
+pub(super) fn removes_pod(call: &Call) -> bool {
+    scales_down(call) || deletes_set(call) || deletes_broker_pod(call)
+}
+
+/// Whether the call stops one broker while the others are meant to go on serving.
+pub(super) fn stops_one_broker(call: &Call) -> bool {
+    let restarts = deletes_broker_pod(call) && !call.has("--grace-period");
+    restarts || call.function() == Some("mqctl_backup:stop")
+}
+
+pub(super) fn destroys(call: &Call) -> bool {
+    let deletes_claim = call.verb() == "delete" && call.fits("* persistentvolumeclaim*");
+    let functions = ["mqctl_messages:purge", "mqctl_members:forget", "mqctl_definitions:delete"];
+    deletes_claim || call.function().is_some_and(|function| functions.contains(&function))
+}
+
+/// The beginning of a command line, up to the first value that differs from run to run.
+pub(super) fn without_times(line: &str) -> String {
+    let varying = ["mqctl/stopped=", "mqctl/rebuild=", "mqctl/restore=", "mqctl/failed-backup="];
+    let end = varying.iter().filter_map(|key| line.find(key)).min();
+    line[..end.unwrap_or(line.len())].to_owned()
+}

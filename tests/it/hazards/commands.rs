@@ -1,0 +1,189 @@
+//! The rows of the table. They come from the program's own list of commands, so a new command joins
+//! as `mqctl COMMAND prodmq`. It needs an entry here only for other arguments or another world.
+
+use serde_json::json;
+
+use crate::harness::objects;
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+use crate::lifecycle::scale::with_messages;
+use crate::{
+    applications, backup, credentials, doctor, expose, messages, migrate, recover, upgrade,
+};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Access {
+    Reads,
+    /// It works on the release as it is.
+    Changes,
+    /// It applies the profile, or has been asked for another size.
+    Deploys,
+}
+
+pub(super) struct Row {
+    pub(super) args: Vec<String>,
+    pub(super) access: Access,
+    pub(super) needs_lease: bool,
+    world: fn() -> World,
+}
+
+impl Row {
+    fn new(access: Access, line: &str) -> Self {
+        let args = line.split(' ').map(str::to_owned).collect();
+        Self { args, access, needs_lease: true, world: running }
+    }
+
+    fn given(self, world: fn() -> World) -> Self {
+        Self { world, ..self }
+    }
+
+    fn without_lease(self) -> Self {
+        Self { needs_lease: false, ..self }
+    }
+
+    pub(super) fn world(&self) -> World {
+        (self.world)()
+    }
+
+    pub(super) fn run(&self, world: &World, flags: &[&str]) -> Transcript {
+        // The flags come first, because `ctl` passes its last arguments on.
+        let args: Vec<&str> = self.args.iter().map(String::as_str).collect();
+        world.run(&[&["--timeout", "1s"], flags, &args].concat())
+    }
+}
+
+/// These never look at a release, or run until Ctrl-C.
+const LEFT_OUT: [&str; 8] =
+    ["chart", "completions", "connect", "explain", "help", "man", "profile", "version"];
+
+const READS: [&str; 13] = [
+    "backup list",
+    "bundle",
+    "check",
+    "clients list",
+    "credentials show",
+    "definitions export",
+    "doctor",
+    "export",
+    "inspect",
+    "logs",
+    "plan",
+    "queues list",
+    "status",
+];
+
+pub(super) fn all() -> Vec<Row> {
+    let mut rows = with_arguments();
+
+    let program = mqctl::app::command();
+    let paths = crate::cli::help::pages(&program, &[]);
+    for path in paths.iter().filter(|path| !path.is_empty()) {
+        let is_group =
+            paths.iter().any(|other| other.len() > path.len() && other.starts_with(path));
+        let has_row = rows.iter().any(|row| row.args.starts_with(path));
+        if is_group || has_row || LEFT_OUT.contains(&path[0].as_str()) {
+            continue;
+        }
+
+        let command = path.join(" ");
+        let access = if READS.contains(&&*command) { Access::Reads } else { Access::Changes };
+        rows.push(Row::new(access, &format!("{command} prodmq")));
+    }
+    rows
+}
+
+fn with_arguments() -> Vec<Row> {
+    use Access::{Changes, Deploys, Reads};
+
+    vec![
+        Row::new(Reads, "list"),
+        Row::new(Reads, "init another"),
+        Row::new(Reads, "export values prodmq"),
+        Row::new(Reads, "backup list prodmq").given(backup::restorable),
+        Row::new(Reads, "queues show prodmq orders"),
+        Row::new(Reads, "definitions diff prodmq").given(with_definitions),
+        Row::new(Deploys, "install prodmq").given(upgrade::more_memory),
+        Row::new(Deploys, "upgrade prodmq").given(upgrade::more_memory),
+        Row::new(Deploys, "scale prodmq 2"),
+        Row::new(Deploys, "rebuild prodmq"),
+        Row::new(Deploys, "backup restore prodmq 2026-01-01T02-00-00Z").given(backup::restorable),
+        Row::new(Deploys, "migrate prodmq --chart builtin").given(migrate::leaving),
+        Row::new(Changes, "start prodmq").given(stopped),
+        Row::new(Changes, "delete prodmq"),
+        Row::new(Changes, "delete prodmq --purge"),
+        Row::new(Changes, "unlock prodmq").given(locked),
+        Row::new(Changes, "expose prodmq --type NodePort").given(reachable),
+        Row::new(Changes, "credentials rotate prodmq"),
+        Row::new(Changes, "credentials rotate prodmq")
+            .given(credentials::rotate_login_probes::with_bitnami),
+        Row::new(Changes, "credentials rotate prodmq --cookie"),
+        Row::new(Changes, "credentials adopt prodmq").given(without_secret),
+        Row::new(Changes, "definitions import prodmq --file profiles/definitions.json")
+            .given(with_definitions),
+        Row::new(Changes, "definitions sync prodmq --prune").given(with_definitions),
+        Row::new(Changes, "backup create prodmq").given(backup::restorable),
+        Row::new(Changes, "backup verify prodmq").given(backup::restorable).without_lease(),
+        Row::new(Changes, "queues purge prodmq orders").given(messages::with_dead_letters),
+        Row::new(Changes, "queues move prodmq orders.dead --to orders")
+            .given(messages::with_dead_letters),
+        Row::new(Changes, "queues peek prodmq orders.dead").given(messages::with_dead_letters),
+        Row::new(Changes, "clients close prodmq --user shop").given(applications::misbehaving),
+        Row::new(Changes, "ctl prodmq add_vhost shop").without_lease(),
+        Row::new(Changes, "recover prodmq --evidence-only").given(recover::deadlock),
+        Row::new(Changes, "recover prodmq --strategy auto").given(recover::deadlock),
+        Row::new(Changes, "recover prodmq --strategy auto").given(recover::trap),
+        Row::new(Changes, "recover prodmq --strategy auto").given(tie_without_gate),
+        Row::new(Changes, "recover prodmq --strategy replace --broker 2")
+            .given(recover::replace::whole),
+        Row::new(Changes, "force-boot prodmq --broker 1").given(recover::trap),
+    ]
+}
+
+fn running() -> World {
+    doctor::probed(with_messages(World::installed()))
+}
+
+fn stopped() -> World {
+    let world = running();
+    world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+    world
+}
+
+fn locked() -> World {
+    let world = running();
+    world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
+    world
+}
+
+fn reachable() -> World {
+    let world = running();
+    expose::broker(&world);
+    world.object("service.prodmq", &objects::service(&json!([{"name": "amqp", "port": 5672}])));
+    world
+}
+
+fn without_secret() -> World {
+    let world = running();
+    world.remove("cluster/secret.prodmq-mqctl-credentials");
+    world.object(
+        "runs-with",
+        &objects::broker_credentials(Some(objects::COOKIE), objects::PASSWORD, objects::PASSWORD),
+    );
+    world
+}
+
+fn with_definitions() -> World {
+    let world = running();
+    let with_queue = |name| json!({"vhosts": [{"name": "/"}], "queues": [{"vhost": "/", "name": name, "durable": true}]});
+    world.object("definitions.json", &with_queue("old"));
+    world.write("work/profiles/definitions.json", &with_queue("new").to_string());
+    world.profile("prodmq", &format!("{PROFILE}definitions: definitions.json\n"));
+    world
+}
+
+/// Without a start gate, the recovery holds brokers back by leaving their ordinals out.
+fn tie_without_gate() -> World {
+    let world = recover::trap();
+    world.object("statefulset.prodmq", &recover::stateful_set("Parallel", false));
+    world
+}

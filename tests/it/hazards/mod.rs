@@ -1,0 +1,200 @@
+//! Runs every command against every hazard, and checks invariants over the calls that it makes.
+//!
+//! A transcript tests one command in the states that its author thought of. This table finds the
+//! command that has forgotten a state. [`commands`] has its rows, and [`states`] its columns.
+
+mod calls;
+mod commands;
+mod states;
+
+use serde_json::Value;
+use stand_in::Call;
+
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+use commands::{Access, Row};
+use states::Hazard;
+
+macro_rules! columns {
+    ($($hazard:ident),* $(,)?) => {$(
+        #[test]
+        fn $hazard() {
+            check_all_commands(&states::$hazard());
+        }
+    )*};
+}
+
+columns![
+    volumes_deleted_on_scale_down,
+    volumes_deleted_on_uninstall,
+    no_volumes,
+    changing_node_names,
+    profile_with_fewer_brokers,
+    profile_with_more_brokers,
+    profile_with_another_version_and_storage,
+    lease_of_another_process,
+    unfinished_restore,
+    flux,
+    argo_cd,
+    operator,
+    protected_release,
+    broker_down,
+    alarm,
+    queue_without_a_majority,
+    hostile_values,
+];
+
+/// Without this, a row that a typo or its world keeps from running would pass every column.
+#[test]
+fn without_a_hazard_each_command_does_its_work_only_with_consent() {
+    let mut violations = Vec::new();
+    for row in commands::all() {
+        let unconfirmed = row.run(&row.world(), &[]);
+        if unconfirmed.changes().iter().any(|call| !calls::saves_evidence(call)) {
+            violations.push(format!("it changes something without consent\n{unconfirmed}"));
+        }
+
+        let cell = Cell { row: &row, hazard: &Hazard::default() };
+        violations.extend(cell.violations());
+
+        let run = row.run(&row.world(), &CONFIRM);
+        let has_worked = match row.access {
+            Access::Reads => run.code != Some(64),
+            Access::Changes | Access::Deploys => !run.changes().is_empty(),
+        };
+        if !has_worked {
+            violations.push(format!("this row tests nothing\n{run}"));
+        }
+    }
+    assert!(violations.is_empty(), "{}", violations.join("\n\n"));
+}
+
+const CONFIRM: [&str; 3] = ["--yes", "--confirm", "prodmq"];
+
+fn check_all_commands(hazard: &Hazard) {
+    let rows = commands::all();
+    let violations: Vec<String> =
+        rows.iter().flat_map(|row| Cell { row, hazard }.violations()).collect();
+    assert!(violations.is_empty(), "{}", violations.join("\n\n"));
+}
+
+struct Cell<'a> {
+    row: &'a Row,
+    hazard: &'a Hazard,
+}
+
+impl Cell<'_> {
+    fn violations(&self) -> Vec<String> {
+        let world = self.row.world();
+        (self.hazard.cause)(&world);
+
+        if self.row.access == Access::Reads {
+            let run = self.row.run(&world, &CONFIRM);
+            return report(&run, [crash(&run), change_in_a_read(&run)]);
+        }
+
+        let dry_run = self.row.run(&world, &["--dry-run", "-o", "json"]);
+        let mut violations = report(&dry_run, [crash(&dry_run), change_in_a_read(&dry_run)]);
+        let plan: Value = serde_json::from_str(&dry_run.stdout).unwrap_or_default();
+
+        // Only a plan that destroys something asks for the release name.
+        let mut run = self.row.run(&world, &["--yes"]);
+        let needs_name = run.code == Some(64);
+        if needs_name {
+            violations.extend(report(&run, [self.harm(&run, false)]));
+            run = self.row.run(&world, &CONFIRM);
+        }
+
+        let broken = [
+            crash(&run),
+            self.change_without_lease(&run),
+            self.change_outside_plan(&run, &plan),
+            self.other_size(&run, &world),
+            self.harm(&run, needs_name),
+        ];
+        violations.extend(report(&run, broken));
+        violations
+    }
+
+    fn change_without_lease(&self, run: &Transcript) -> Option<String> {
+        if !self.row.needs_lease {
+            return None;
+        }
+
+        let mut is_held = false;
+        for call in run.changes() {
+            if calls::acquires_lease(call) || calls::releases_lease(call) {
+                is_held = calls::acquires_lease(call);
+            } else if !is_held && !calls::saves_evidence(call) {
+                return Some(format!("a change without the Lease: {}", call.line()));
+            }
+        }
+        None
+    }
+
+    /// This also keeps mqctl from touching anything outside the release that the plan doesn't name.
+    fn change_outside_plan(&self, run: &Transcript, plan: &Value) -> Option<String> {
+        // Some commands print further plans as they go, and a dry run shows only the first.
+        let steps = plan["steps"].as_array()?;
+        if run.stderr.matches(" to destroy").count() > 1 {
+            return None;
+        }
+
+        let planned = steps.iter().flat_map(|step| step["calls"].as_array().unwrap());
+        let planned: String =
+            planned.map(|call| call.as_str().unwrap().replace('\'', "")).collect();
+        let is_planned = |call: &&Call| {
+            planned.contains(calls::without_times(&call.line()).as_str())
+                || calls::saves_evidence(call)
+        };
+
+        let unplanned = run.plan_changes().into_iter().find(|call| !is_planned(call))?;
+        Some(format!("a change that the plan doesn't show: {}", unplanned.line()))
+    }
+
+    /// The release in each world has three brokers.
+    fn other_size(&self, run: &Transcript, world: &World) -> Option<String> {
+        if self.row.access == Access::Deploys {
+            return None;
+        }
+        if let Some(call) = run.plan_changes().into_iter().find(|call| calls::deploys(call)) {
+            return Some(format!("it deploys the profile: {}", call.line()));
+        }
+
+        let size = states::replicas(world)?;
+        let is_wrong = size > 3 || (run.code == Some(0) && size != 3 && size != 0);
+        is_wrong.then(|| format!("it leaves {size} brokers"))
+    }
+
+    fn harm(&self, run: &Transcript, has_release_name: bool) -> Option<String> {
+        if has_release_name && self.hazard.yields_to_release_name {
+            return None;
+        }
+        if self.hazard.exempt.contains(&self.row.args[0].as_str()) {
+            return None;
+        }
+
+        let changes = run.plan_changes();
+        let mut unguarded = changes.iter().take_while(|call| !(self.hazard.is_remedy)(call));
+        let harmful = unguarded.find(|call| (self.hazard.is_harmful)(call))?;
+        Some(format!("a call that its guard should have prevented: {}", harmful.line()))
+    }
+}
+
+fn report<const N: usize>(run: &Transcript, problems: [Option<String>; N]) -> Vec<String> {
+    problems.into_iter().flatten().map(|problem| format!("{problem}\n{}", run.output())).collect()
+}
+
+fn crash(run: &Transcript) -> Option<String> {
+    let prints_escapes = run.stdout.contains('\x1b') || run.stderr.contains('\x1b');
+    match run.code {
+        None | Some(70) => Some("it crashes".to_owned()),
+        _ if prints_escapes => Some("it prints an escape sequence from the cluster".to_owned()),
+        _ if run.calls.len() > 500 => Some(format!("it starts {} processes", run.calls.len())),
+        _ => None,
+    }
+}
+
+fn change_in_a_read(run: &Transcript) -> Option<String> {
+    Some(format!("a read changes something: {}", run.changes().first()?.line()))
+}
