@@ -46,6 +46,7 @@ error_codes! {
     NotWhole = "NOT-WHOLE",
     Unfinished = "UNFINISHED",
     StorageClass = "STORAGE-CLASS",
+    MissingObject = "MISSING-OBJECT",
     Volumes = "VOLUMES",
     ReleaseTaken = "RELEASE-TAKEN",
     FewerNodes = "FEWER-NODES",

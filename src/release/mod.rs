@@ -23,6 +23,7 @@ pub(crate) mod queues;
 pub(crate) mod quota;
 mod readable;
 pub(crate) mod refusals;
+pub mod references;
 pub(crate) mod render;
 pub mod state;
 pub mod tls_secret;

@@ -20,6 +20,7 @@ use crate::release::permissions::{
     EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE_PERMISSIONS, install_permissions,
 };
 use crate::release::preview;
+use crate::release::references::{self, Planned};
 use crate::release::state::{ClusterState, Existence};
 use crate::system::secret::SecretStore;
 use crate::text::{Text, mqctl, text};
@@ -36,8 +37,9 @@ mod page;
 /// owner may read a plain secrets file, and Git must not track it. Sources of secrets must return
 /// usable values; mqctl runs only commands that you have approved.
 ///
-/// The API server then checks the objects of the chart in a dry run, which changes nothing. Without
-/// a profile, mqctl checks the default settings. It does not check free capacity or image pulls.
+/// The API server then checks the objects of the chart in a dry run, which changes nothing. The
+/// Secrets, ConfigMaps and other objects that the pods refer to must exist. Without a profile,
+/// mqctl checks the default settings. It does not check free capacity or image pulls.
 ///
 /// Exit code 0 means passed, 1 failed, 65 an invalid profile, and 69 that not everything could be
 /// checked.
@@ -124,18 +126,20 @@ fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str,
     };
     context.stop_if_interrupted()?;
 
+    let rendered = inspect::render_objects(context, release, &state)?;
     Ok(vec![
         ("tools", check_tools(&options)),
         ("namespace", namespace),
         ("permissions", check_permissions(context, release, state.namespace)?),
         ("storage", check_storage(release, &options)),
-        ("admission", check_admission(context, release, &state)?),
+        ("admission", check_admission(context, release, &state, &rendered)?),
+        ("references", check_references(context, release, &rendered)),
     ])
 }
 
 fn without_cluster(tools: Outcome) -> Vec<(&'static str, Outcome)> {
     let mut checks = vec![("tools", tools)];
-    for name in ["namespace", "permissions", "storage", "admission"] {
+    for name in ["namespace", "permissions", "storage", "admission", "references"] {
         checks.push((name, Outcome::new(Unknown, "needs helm, kubectl and a reachable cluster")));
     }
     checks
@@ -221,7 +225,12 @@ fn check_storage(release: &Release, options: &InstallOptions) -> Outcome {
     }
 }
 
-fn check_admission(context: &Context, release: &Release, state: &ClusterState) -> Result<Outcome> {
+fn check_admission(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    rendered: &ObjectSource,
+) -> Result<Outcome> {
     if let Some(failure) = preconditions::other_chart(release, state) {
         return Ok(Outcome::from_error(Failed, &failure.into()));
     }
@@ -231,14 +240,14 @@ fn check_admission(context: &Context, release: &Release, state: &ClusterState) -
         return Ok(Outcome::new(Skipped, format!("`{}` is installed already", release.name())));
     }
 
-    let objects = match inspect::render_objects(context, release, state)? {
+    let objects = match rendered {
         ObjectSource::ByHelm(objects) if !objects.is_empty() => objects,
         ObjectSource::Refused(reason) => return Ok(Outcome::new(Failed, reason)),
         ObjectSource::Unreached(reason) => return Ok(Outcome::new(Unknown, reason)),
         _ => return Ok(Outcome::new(Unknown, "Helm rendered no objects")),
     };
 
-    let dry_run = preview::dry_run_install(&release.target, state.namespace, &objects);
+    let dry_run = preview::dry_run_install(&release.target, state.namespace, objects);
     let reply = context.tools.run(&dry_run, &SecretStore::default())?;
     if let Some(failure) = preview::install_rejection(&reply, state.namespace) {
         return Ok(Outcome::from_error(Failed, &context.advise(failure.into())));
@@ -250,4 +259,27 @@ fn check_admission(context: &Context, release: &Release, state: &ClusterState) -
         return Ok(Outcome::new(Unknown, format!("the dry run{place} failed: {reason}")));
     }
     Ok(Outcome::new(Passed, format!("a dry run{place} accepts all objects")))
+}
+
+fn check_references(context: &Context, release: &Release, rendered: &ObjectSource) -> Outcome {
+    let ObjectSource::ByHelm(objects) = rendered else {
+        return Outcome::new(Unknown, "Helm could not render the chart");
+    };
+    let Some(set) = references::rendered_set(release, objects) else {
+        return Outcome::new(Unknown, "Helm rendered no StatefulSet for the brokers");
+    };
+
+    let planned = Planned::by_deploy(release, objects, &[]);
+    let report = match references::check(&context.tools, &release.target, &set, &planned) {
+        Ok(report) => report,
+        Err(error) => return Outcome::from_error(Unknown, &error),
+    };
+
+    if let Some(failure) = report.refusal(release) {
+        return Outcome::from_error(Failed, &failure.into());
+    }
+    match report.warning() {
+        Some(warning) => Outcome::new(Unknown, warning),
+        None => Outcome::new(Passed, "no object that the pods refer to is missing"),
+    }
 }

@@ -100,17 +100,20 @@ impl CheckReport<'_> {
     fn last_line(&self) -> Text {
         let verdict = self.verdict();
         let worst = self.names_with(verdict).join(", ");
+        // A check is skipped only if the release is installed already.
+        let is_installed = !self.names_with(Status::Skipped).is_empty();
+
         match verdict {
+            Status::Failed if is_installed => {
+                text![verdict.styled(), " · fix before you upgrade: ", worst]
+            }
             Status::Failed => text![verdict.styled(), " · fix before you install: ", worst],
             Status::Unknown => text![verdict.styled(), " · could not check: ", worst],
             Status::Skipped | Status::Passed => {
-                // A check is skipped only if the release is installed already.
                 let next = match self.profile {
                     None => mqctl!["init"],
-                    Some(name) if self.names_with(Status::Skipped).is_empty() => {
-                        mqctl!["install", name]
-                    }
-                    Some(name) => mqctl!["plan", name],
+                    Some(name) if is_installed => mqctl!["plan", name],
+                    Some(name) => mqctl!["install", name],
                 };
                 text![Status::Passed.styled(), " · next: ", next]
             }

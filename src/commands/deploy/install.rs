@@ -13,7 +13,9 @@ use super::release_change::{Operation, OptIns, ReleaseChange};
 use super::steps::{
     pending_release, read_back, record_profile, recreate_statefulset, scale, secret_values,
 };
-use super::{network_policies, overview, planner, preconditions, scaling, upgrade_path};
+use super::{
+    network_policies, overview, planner, preconditions, references, scaling, upgrade_path,
+};
 use crate::chart::lookup::LookupPolicy;
 use crate::commands::backup::{move_volumes, schedule};
 use crate::commands::bindings::Bindings;
@@ -295,6 +297,7 @@ pub(crate) fn plan_change(
 
     // Plan the change itself, then add the steps of the features around it.
     let mut plan = planner::install(&change)?;
+    references::check(context, &mut plan, &change, &preview.objects)?;
     pending_definitions.add_to(&mut plan);
     add_tls_steps(context, &mut plan, &change)?;
     if !change.awaits_chart() {

@@ -10,6 +10,7 @@ pub(crate) mod plan;
 pub mod planner;
 pub(crate) mod preconditions;
 pub(crate) mod prerequisites;
+mod references;
 pub mod release_change;
 pub(crate) mod rollout;
 pub(crate) mod scale;

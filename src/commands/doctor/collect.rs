@@ -4,10 +4,11 @@
 //! computer or on the time must pass through `remember`.
 
 use anyhow::{Result, bail};
+use serde_json::Value;
 
 use super::probe_script::doctor_script;
 use super::read_brokers::{PodOutput, ProbeOutput, all_pods, probe_held_back_pod, run_in_parallel};
-use super::rules::logged;
+use super::rules::{logged, missing_objects};
 use super::snapshot::{Snapshot, SnapshotInput};
 use super::{long_log, unread};
 use crate::context::Context;
@@ -21,12 +22,15 @@ use crate::release::health::silent_nodes;
 use crate::release::helm_records::{self, HelmRecords};
 use crate::release::observe::{StateQuery, fetch_volume_nodes};
 use crate::release::state::Existence;
+use crate::release::references::{self, MissingReference, Planned};
+use crate::release::render::render_chart;
 use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::release::verdict::FailedRead;
 use crate::system::character_codes;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
+use crate::system::yaml;
 
 /// The release to diagnose, and the secrets that its brokers are compared with.
 pub(crate) struct DoctorInput<'a> {
@@ -102,7 +106,40 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let answers = SnapshotInput { state, objects, outputs, now };
     let mut snapshot = Snapshot::new(answers, release, secrets);
     snapshot.applications.addresses = fetch_addresses(context, &snapshot);
+    if !missing_objects::waiting_brokers(&snapshot).is_empty() {
+        // The calls return the contents of Secrets, which must stay out of a bundle.
+        let fetch = || fetch_missing_references(context, release, &snapshot.cluster);
+        snapshot.missing_references = context.tools.remember_only("missingReferences", fetch);
+    }
     Ok(snapshot)
+}
+
+/// Runs the check that an upgrade would run, so that no fix recommends an upgrade that it refuses.
+/// If the check fails, the messages of Kubernetes still name the first missing object.
+fn fetch_missing_references(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Vec<MissingReference> {
+    let objects = render_profile(context, release, state).unwrap_or_default();
+    let rendered = references::rendered_set(release, &objects);
+    let Some(set) = rendered.as_ref().or(state.stateful_set_spec()) else { return Vec::new() };
+
+    let planned = Planned::by_deploy(release, &objects, &[]);
+    let report = references::check(&context.tools, &release.target, set, &planned);
+    report.map(|report| report.missing).unwrap_or_default()
+}
+
+fn render_profile(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Option<Vec<Value>> {
+    if release.profile.discovered.is_some() {
+        return None;
+    }
+    let reply = render_chart(&context.tools, &context.cache().ok()?, release, state).ok()?;
+    reply.success().then(|| yaml::parse_documents(&reply.stdout))
 }
 
 /// Finds the pods of the clients. A bundle gets nothing of other pods.

@@ -10,6 +10,7 @@ use crate::commands::doctor::without_profile;
 use crate::commands::recover::strategy;
 use crate::error::code::ErrorCode;
 use crate::release::catalogue::{self, ComputedFix, Match, Origin, Subject};
+use crate::release::references;
 use crate::release::state::VolumeNode;
 use crate::system::units::parse_thousandths;
 use crate::text::mqctl;
@@ -70,6 +71,7 @@ pub(super) fn fix(found: &Match, snapshot: &Snapshot, broker: &BrokerSnapshot) -
         }
         Some(ComputedFix::PullSecret) => add_pull_secret(&case),
         Some(ComputedFix::RecoverDamaged) => recover_damaged(snapshot),
+        Some(ComputedFix::RestoreSecret) => restore_secret(&case),
         Some(ComputedFix::SmallerRequest) => make_pod_fit(&case),
         Some(ComputedFix::Toleration) => {
             let toleration = json!({"key": found.group("taint"), "operator": "Exists"});
@@ -160,6 +162,20 @@ fn recover_damaged(snapshot: &Snapshot) -> Text {
         // Only `recover` reads the volumes of stopped brokers.
         None => with_remark(recover, "reads the volumes, and shows what a repair would lose"),
     }
+}
+
+/// A recovery restores the release's credentials. Any other Secret is one that an upgrade creates or
+/// no longer refers to, or else the rule for missing objects would have reported it.
+fn restore_secret(case: &Case<'_>) -> Text {
+    let Snapshot { profile, names, .. } = case.snapshot;
+    let secret = case.found.group("secret");
+    let pod = &case.broker.pod.object.spec;
+
+    let is_other_secret = secret != names.secret
+        && pod.uses_secret(secret)
+        && !references::needs_only_credentials(profile, pod, secret);
+    let command = if is_other_secret { "upgrade" } else { "recover" };
+    mqctl![command, profile.name].into()
 }
 
 fn make_room_beside_volume(case: &Case<'_>) -> Text {

@@ -25,6 +25,7 @@ use crate::release::applications::Applications;
 use crate::release::events;
 use crate::release::finding::Finding;
 use crate::release::health::{ExpectedHealth, Health};
+use crate::release::references::MissingReference;
 use crate::release::state::recovery_note::RecoveryInProgress;
 use crate::release::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
 use crate::release::verdict::FailedRead;
@@ -71,6 +72,8 @@ pub struct Snapshot {
     pub brokers: Vec<BrokerSnapshot>,
     pub evidence: Evidence,
     pub applications: Applications,
+    /// What an upgrade would refuse. Only read if a pod is waiting for some object.
+    pub missing_references: Vec<MissingReference>,
     /// What keeps the release from being healthy.
     pub problems: Vec<Finding>,
     /// Reads without a usable answer.
@@ -161,6 +164,7 @@ impl Snapshot {
             services: services.cloned().collect(),
             evidence: Evidence::assess(now, evidence),
             applications: applications(&brokers, now),
+            missing_references: Vec::new(),
             correction: None,
             password_fix: password_fix(profile, &cluster, local),
             cookies: stored_cookies(profile, &cluster, local),

@@ -25,6 +25,7 @@ mod namespace;
 pub mod node;
 pub mod pod;
 pub mod rabbitmq_cluster;
+pub mod reference;
 pub mod secret_use;
 mod service;
 pub mod stateful_set;

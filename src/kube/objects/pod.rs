@@ -25,6 +25,10 @@ pub struct PodSpec {
     pub volumes: Vec<Volume>,
     pub node_name: Option<String>,
     pub service_account_name: Option<String>,
+    /// The deprecated spelling of `service_account_name`, which Kubernetes still accepts.
+    pub(super) service_account: Option<String>,
+    pub priority_class_name: Option<String>,
+    pub runtime_class_name: Option<String>,
     pub security_context: SecurityContext,
     pub termination_grace_period_seconds: Option<u64>,
 }

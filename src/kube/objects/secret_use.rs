@@ -55,10 +55,31 @@ impl Container {
         uses.retain(|used| !used.secret.is_empty());
         uses
     }
+
+    /// Returns the variables from ConfigMaps. `secret` is then the name of the ConfigMap.
+    pub(super) fn config_map_variables(&self) -> Vec<SecretUse<'_>> {
+        let mut uses = Vec::new();
+        for variable in &self.env {
+            if let Some(source) = &variable.value_from.config_map_key_ref {
+                uses.push(SecretUse::new(source, Some(&source.key), &variable.name));
+            }
+        }
+        for from in &self.env_from {
+            if let Some(source) = &from.config_map_ref {
+                uses.push(SecretUse::new(source, None, &from.prefix));
+            }
+        }
+        uses
+    }
 }
 
 impl Volume {
-    fn secret_files(&self) -> Vec<SecretUse<'_>> {
+    pub(super) fn config_map_files(&self) -> Vec<SecretUse<'_>> {
+        let sources = self.sources().filter_map(|volume| volume.config_map.as_ref());
+        sources.flat_map(SecretUse::of_files).collect()
+    }
+
+    pub(super) fn secret_files(&self) -> Vec<SecretUse<'_>> {
         let sources = self.sources().filter_map(|volume| volume.secret.as_ref());
         let mut uses: Vec<_> = sources.flat_map(SecretUse::of_files).collect();
         uses.retain(|used| !used.secret.is_empty());
@@ -66,8 +87,11 @@ impl Volume {
     }
 
     /// Returns the Secret with which the storage driver logs in, such as `rbd.secretRef`.
-    fn driver_secret(&self) -> Option<SecretUse<'_>> {
-        let secret = self.other.values().find_map(|driver| driver["secretRef"]["name"].as_str())?;
+    pub(super) fn driver_secret(&self) -> Option<SecretUse<'_>> {
+        let secret = self.other.values().find_map(|driver| {
+            let reference = driver.get("secretRef").or(driver.get("nodePublishSecretRef"))?;
+            reference["name"].as_str()
+        })?;
         Some(SecretUse { secret, key: None, name: "", is_optional: false })
     }
 }
@@ -90,26 +114,8 @@ impl PodSpec {
 
     /// Returns the uses of ConfigMaps. `secret` is then the name of the ConfigMap.
     pub fn config_map_uses(&self) -> Vec<SecretUse<'_>> {
-        let mut uses = Vec::new();
-        for container in self.all_containers() {
-            for variable in &container.env {
-                if let Some(source) = &variable.value_from.config_map_key_ref {
-                    uses.push(SecretUse::new(source, Some(&source.key), &variable.name));
-                }
-            }
-            for from in &container.env_from {
-                if let Some(source) = &from.config_map_ref {
-                    uses.push(SecretUse::new(source, None, &from.prefix));
-                }
-            }
-        }
-
-        for volume in self.volumes.iter().flat_map(Volume::sources) {
-            if let Some(source) = &volume.config_map {
-                uses.extend(SecretUse::of_files(source));
-            }
-        }
-        uses
+        let variables = self.all_containers().flat_map(Container::config_map_variables);
+        variables.chain(self.volumes.iter().flat_map(Volume::config_map_files)).collect()
     }
 
     pub fn secret_names(&self) -> BTreeSet<&str> {

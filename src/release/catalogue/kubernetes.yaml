@@ -474,9 +474,10 @@
   code: NOT-READY
   origin: pod
   patterns:
-    - secret "[^"]+" not found
+    - secret "(?<secret>[^"]+)" not found
     - references non-existent secret key
   run: mqctl recover {name}
+  computed: restore-secret
   risk: none
   source: kubelet, `pkg/kubelet/kubelet_pods.go` and `pkg/volume/secret`
   example: 'Error: secret "q-rabbitmq" not found'

@@ -133,6 +133,7 @@ pub(crate) enum ComputedFix {
     PullPolicy,
     PullSecret,
     RecoverDamaged,
+    RestoreSecret,
     SmallerRequest,
     Toleration,
     WritableRoot,

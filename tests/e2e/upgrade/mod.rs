@@ -2,11 +2,15 @@
 //! to repair.
 
 mod drift;
+mod references;
 mod repairs;
 mod versions;
 
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [versions::tests(), repairs::tests(), drift::tests()].into_iter().flatten().collect()
+    [versions::tests(), repairs::tests(), drift::tests(), references::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }

@@ -28,6 +28,7 @@ fn lists_all_codes() {
     NOT-WHOLE            a broker is missing or has an alarm, so mqctl does not restart others
     UNFINISHED           an operation was interrupted and is half done
     STORAGE-CLASS        the cluster has no StorageClass of this name
+    MISSING-OBJECT       a pod refers to a Secret, ConfigMap or other object that does not exist
     VOLUMES              the existing volumes differ from the profile in size or class
     RELEASE-TAKEN        a Helm release of this name exists, but uses another chart
     FEWER-NODES          the profile and the StatefulSet have different numbers of brokers

@@ -8,6 +8,7 @@ mod pod_management_policy;
 mod read_back;
 mod reconfigure;
 pub mod recreate_statefulset;
+mod references;
 mod to_version;
 mod versions;
 

@@ -26,6 +26,7 @@ mod helm;
 mod image;
 mod lint;
 pub(crate) mod logged;
+pub(crate) mod missing_objects;
 mod not_ready;
 mod operator;
 mod queues;
@@ -68,6 +69,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Release, Release(release::even_number)),
     (Layer::Release, Release(release::old_template)),
     (Layer::Release, Release(release::pod_management_policy)),
+    (Layer::Admission, Release(missing_objects::referenced)),
     (Layer::Admission, Release(scheduling::admission)),
     (Layer::Scheduling, Broker(scheduling::volume_pending)),
     (Layer::Scheduling, Broker(scheduling::volume_on_lost_node)),

@@ -2,6 +2,7 @@
 
 use std::slice;
 
+use super::missing_objects;
 use crate::chart::refusal;
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::remedy;
@@ -20,8 +21,10 @@ const SCHEDULING: i64 = 30;
 /// Cause: a quota or a policy rejects them. Only an event of the StatefulSet says so.
 /// Source: Kubernetes documentation, Resource Quotas; Pod Security Admission.
 pub(super) fn admission(snapshot: &Snapshot) -> Option<Finding> {
-    let rejected =
-        snapshot.brokers_where(|broker| matches!(broker.pod.state, PodState::Rejected(_)));
+    let rejected = snapshot.brokers_where(|broker| {
+        matches!(broker.pod.state, PodState::Rejected(_))
+            && !missing_objects::explains(snapshot, broker)
+    });
     let first = rejected.first()?;
     let message = first.pod.state.to_string();
 
@@ -121,6 +124,7 @@ pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
             && should_be_scheduled(snapshot, broker)
             && !has_no_volume(snapshot, broker)
             && !broker.pod.has_lost_its_node()
+            && !missing_objects::explains(snapshot, broker)
     });
     let message = scheduler_message(brokers.first()?)?;
     let pods = names(&brokers);

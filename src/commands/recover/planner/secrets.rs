@@ -10,8 +10,8 @@ use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::release::references;
 use crate::system::process::StdinPart;
-use crate::system::secret::KEYS;
 use crate::text::text;
 
 impl Recovery<'_> {
@@ -64,17 +64,8 @@ impl Recovery<'_> {
         if self.profile.unmanaged().is_some() {
             return false;
         }
-        if secret == self.names.secret {
-            return true;
-        }
-
-        let keys_of_chart = self.profile.secret_keys();
-        let required = self.pod_spec.required_keys(secret).unwrap_or_default();
-        !required.is_empty()
-            && required.iter().all(|key| {
-                KEYS.iter().any(|(known, _)| known == key)
-                    || keys_of_chart.iter().any(|(known, _)| known == key)
-            })
+        secret == self.names.secret
+            || references::needs_only_credentials(self.profile, &self.pod_spec, secret)
     }
 
     /// Returns the manifest of a Secret with this name and the content of mqctl's own.

@@ -1,0 +1,278 @@
+//! Checks that the objects which a pod refers to exist. Kubernetes accepts a StatefulSet with a
+//! misspelled name in it, stops the old pod, and only then finds that it can't start the new one.
+
+use std::collections::BTreeSet;
+use std::{fmt, slice};
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::manifest_diff::object_name;
+use crate::kube::kubectl;
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::reference::{Place, Reference, ReferencedKind};
+use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
+use crate::kube::target::Target;
+use crate::profile::{Profile, Release};
+use crate::system::process::{CommandOutput, CommandRunner};
+use crate::system::secret::{KEYS, SecretStore};
+use crate::system::units::named;
+use crate::text::Command;
+use crate::text::printable::one_line;
+
+pub(crate) use planned::Planned;
+
+mod planned;
+
+/// The result of [`check`].
+#[derive(Debug, Default)]
+pub(crate) struct ReferenceReport {
+    pub(crate) missing: Vec<MissingReference>,
+    /// The objects that the user may not read, such as `PriorityClass/high`. They may well exist.
+    forbidden: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MissingReference {
+    reference: Reference,
+    problem: Problem,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Problem {
+    NoObject,
+    NoKey,
+    /// The object, or the key, exists now, but the next revision of the release drops it.
+    Removed,
+    /// The scheduler places no new pod on a claim that is being deleted.
+    BeingDeleted,
+}
+
+/// Refuses to replace pods of this StatefulSet if their successors couldn't start.
+///
+/// # Errors
+/// An object is missing (exit 78, nothing changed), or the API server did not answer.
+pub(crate) fn require_present(
+    tools: &CommandRunner,
+    release: &Release,
+    set: &StatefulSetSpec,
+) -> Result<()> {
+    match check(tools, &release.target, set, &Planned::default())?.refusal(release) {
+        Some(failure) => Err(failure.into()),
+        None => Ok(()),
+    }
+}
+
+/// Finds what the pods of this StatefulSet will lack once the `planned` objects are in place.
+///
+/// # Errors
+/// A read failed for another reason than a missing permission.
+pub(crate) fn check(
+    tools: &CommandRunner,
+    target: &Target,
+    set: &StatefulSetSpec,
+    planned: &Planned,
+) -> Result<ReferenceReport> {
+    let mut references = set.references();
+    references.retain(|reference| !planned.provides(reference) && !is_automatic(reference));
+    if set.template.spec.creates_secrets() {
+        references.retain(|reference| reference.kind != ReferencedKind::Secret);
+    }
+
+    // A name that mqctl has masked, because it contains a password, is not the real one.
+    references.retain(|reference| {
+        !reference.name.contains('(')
+            && !reference.key.as_ref().is_some_and(|key| key.contains('('))
+    });
+
+    let names: BTreeSet<String> = references.iter().map(Reference::object).collect();
+    let (objects, forbidden) = fetch(tools, target, &Vec::from_iter(names))?;
+
+    let mut missing = Vec::new();
+    for reference in references.into_iter().filter(|it| !forbidden.contains(&it.object())) {
+        let live = objects.iter().find(|object| object_name(object) == reference.object());
+        if let Some(problem) = find_problem(&reference, live, planned) {
+            missing.push(MissingReference { reference, problem });
+        }
+    }
+    Ok(ReferenceReport { missing, forbidden })
+}
+
+/// The brokers' StatefulSet among the objects of a chart, or the one that the operator would create.
+pub(crate) fn rendered_set(release: &Release, objects: &[Value]) -> Option<StatefulSetSpec> {
+    let set =
+        StatefulSet::find(&with_stateful_sets(objects), &release.names.stateful_set).ok()??;
+    Some(set.spec)
+}
+
+/// Whether all that the pod needs from this Secret is the release's credentials, which mqctl knows.
+pub(crate) fn needs_only_credentials(profile: &Profile, pod: &PodSpec, secret: &str) -> bool {
+    let is_known = |key: &&str| {
+        KEYS.iter().any(|(known, _)| known == key)
+            || profile.secret_keys().iter().any(|(known, _)| known == key)
+    };
+
+    let required = pod.required_keys(secret).unwrap_or_default();
+    !required.is_empty() && required.iter().all(is_known)
+}
+
+/// Kubernetes creates these objects in every namespace.
+fn is_automatic(reference: &Reference) -> bool {
+    matches!(
+        (reference.kind, reference.name.as_str()),
+        (ReferencedKind::ServiceAccount, "default")
+            | (ReferencedKind::ConfigMap, "kube-root-ca.crt" | "openshift-service-ca.crt")
+    )
+}
+
+/// Returns the objects that exist, and the names of those that the user may not read.
+fn fetch(
+    tools: &CommandRunner,
+    target: &Target,
+    names: &[String],
+) -> Result<(Vec<Value>, Vec<String>)> {
+    if names.is_empty() {
+        return Ok(Default::default());
+    }
+
+    let get = |names: &[String]| {
+        let arguments: Vec<String> = names.iter().map(|name| kubectl_name(name)).collect();
+        kubectl::get(target, &arguments)
+    };
+    let is_usable = |reply: &CommandOutput| reply.success() && kubectl::is_whole(reply);
+
+    let reply = tools.run(&get(names), &SecretStore::default())?;
+    if is_usable(&reply) {
+        return Ok((kubectl::items(&reply), Vec::new()));
+    }
+
+    // One forbidden object fails the whole call, and must not hide a missing one.
+    let calls: Vec<_> = names.iter().map(|name| get(slice::from_ref(name))).collect();
+    let (mut objects, mut forbidden) = (Vec::new(), Vec::new());
+    for (name, reply) in names.iter().zip(tools.run_all(&calls, &SecretStore::default())) {
+        let reply = reply?;
+        if is_usable(&reply) {
+            objects.extend(kubectl::items(&reply));
+        } else if reply.stderr.to_lowercase().contains("forbidden") {
+            forbidden.push(name.clone());
+        } else {
+            let reason = kubectl::last_error_line(&reply);
+            let message = one_line(&format!("cannot check whether `{name}` exists: {reason}"));
+            return Err(Failure::before_changes(ErrorKind::Unreachable, message).into());
+        }
+    }
+    Ok((objects, forbidden))
+}
+
+/// `secret/Ldap` for `Secret/Ldap`.
+fn kubectl_name(object: &str) -> String {
+    let (kind, name) = object.split_once('/').unwrap_or_default();
+    format!("{}/{name}", kind.to_lowercase())
+}
+
+fn find_problem(reference: &Reference, live: Option<&Value>, planned: &Planned) -> Option<Problem> {
+    let Some(object) = live else {
+        return Some(if planned.creates(reference) { Problem::NoKey } else { Problem::NoObject });
+    };
+
+    let is_claim = reference.kind == ReferencedKind::PersistentVolumeClaim;
+    if is_claim && object["metadata"]["deletionTimestamp"].is_string() {
+        Some(Problem::BeingDeleted)
+    } else if !has_key(object, reference) {
+        Some(Problem::NoKey)
+    } else if planned.removes(reference) {
+        Some(Problem::Removed)
+    } else {
+        None
+    }
+}
+
+/// True for a reference to a whole object.
+fn has_key(object: &Value, reference: &Reference) -> bool {
+    let Some(key) = &reference.key else { return true };
+    let has_key_in = |field: &str| object[field].get(key).is_some();
+
+    // The binary data of a ConfigMap can become a file, but not a variable.
+    let is_file = matches!(reference.place, Place::Volume(_));
+    has_key_in("data") || has_key_in("stringData") || (is_file && has_key_in("binaryData"))
+}
+
+impl ReferenceReport {
+    /// The error that names everything that is missing, with a fix for the first.
+    pub(crate) fn refusal(&self, release: &Release) -> Option<Failure> {
+        let first = self.missing.first()?;
+        let problems: Vec<String> = self.missing.iter().map(ToString::to_string).collect();
+        let message = format!("a new pod could not start: {}", problems.join("; "));
+
+        let correction = match &release.profile.discovered {
+            Some(discovered) => format!("correct the reference in {}", discovered.source()),
+            None => "correct the reference in the profile".to_owned(),
+        };
+        let failure = Failure::before_changes(ErrorKind::Mismatch, message);
+        let failure = failure.code(ErrorCode::MissingObject).hint(correction);
+        Some(match first.creation(&release.target) {
+            Some(command) => failure.hint(command.comment("or, if the reference is right")),
+            None => failure,
+        })
+    }
+
+    pub(crate) fn warning(&self) -> Option<String> {
+        let objects = named(&self.forbidden);
+        (!objects.is_empty()).then(|| {
+            format!("no permission to check that these exist, but the pods need them: {objects}")
+        })
+    }
+}
+
+impl MissingReference {
+    /// The command that provides what is missing. The user replaces the words in capitals.
+    pub(crate) fn creation(&self, target: &Target) -> Option<Command> {
+        let Reference { kind, name, key, .. } = &self.reference;
+
+        // kubectl would take such a name for a flag. No object can have it.
+        if name.starts_with('-') {
+            return None;
+        }
+
+        let file = format!("--from-file={}=FILE", key.as_deref().unwrap_or("KEY"));
+        let add_key = |resource: &str, field: &str| {
+            let patch = serde_json::json!({field: {key.as_deref()?: "VALUE"}}).to_string();
+            Some(target.kubectl(&["patch", resource, name, "--patch", &patch]))
+        };
+
+        match (self.problem, kind) {
+            (Problem::NoObject, ReferencedKind::Secret) => {
+                Some(target.kubectl(&["create", "secret", "generic", name, &file]))
+            }
+            (Problem::NoObject, ReferencedKind::ConfigMap) => {
+                Some(target.kubectl(&["create", "configmap", name, &file]))
+            }
+            (Problem::NoObject, ReferencedKind::ServiceAccount) => {
+                Some(target.kubectl(&["create", "serviceaccount", name]))
+            }
+            (Problem::NoKey, ReferencedKind::Secret) => add_key("secret", "stringData"),
+            (Problem::NoKey, ReferencedKind::ConfigMap) => add_key("configmap", "data"),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for MissingReference {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Reference { kind, name, key, place } = &self.reference;
+        let key = key.as_deref().unwrap_or_default();
+
+        let problem = match self.problem {
+            Problem::NoObject => "which does not exist".to_owned(),
+            Problem::NoKey => format!("which has no key `{key}`"),
+            Problem::Removed if key.is_empty() => "which this change removes".to_owned(),
+            Problem::Removed => format!("whose key `{key}` this change removes"),
+            Problem::BeingDeleted => "which is being deleted".to_owned(),
+        };
+        formatter.write_str(&one_line(&format!("{place} refers to {kind} `{name}`, {problem}")))
+    }
+}

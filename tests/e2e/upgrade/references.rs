@@ -1,0 +1,67 @@
+//! Pods that refer to objects which don't exist.
+
+use serde_json::json;
+
+use crate::drill::advice::{Advised, shell};
+use crate::harness::environment::{Helm, KHEPRI, MNESIA};
+use crate::harness::family::Family;
+use crate::harness::findings::until_first;
+use crate::harness::outage::{BOOT, ready};
+use crate::harness::runner::Test;
+use crate::harness::setup::Setup;
+use crate::harness::world::{NAME, World};
+
+const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
+
+pub(super) fn tests() -> Vec<Test> {
+    let test = |name: &str, setup: Setup, field: &'static str| {
+        let name = format!("missing objects, {name}");
+        setup.test(&name, move |world| missing_secret(world, field)).long()
+    };
+    vec![
+        test("built-in chart", Setup::builtin(Helm::Four, KHEPRI, 1), "/values/extraEnv"),
+        test("operator", Setup::operator(Helm::Four, MNESIA, 1), "/values/extraEnv"),
+        test("bitnami", Setup::family(Family::Bitnami, Helm::Three, 1), "/values/extraEnvVars"),
+    ]
+}
+
+fn missing_secret(world: &mut World, field: &str) {
+    world.link_mqctl();
+    world.install();
+    let pods = world.namespace.pods();
+
+    let source = json!({"secretKeyRef": {"name": "ldap", "key": "token"}});
+    world.set_field(field, json!([{"name": "TOKEN", "valueFrom": source}]));
+    world.mqctl(&["plan", NAME]).expect(78);
+    let check = world.mqctl(&["check", NAME]).expect(1).stdout;
+    assert!(check.contains("refers to Secret `ldap`, which does not exist"), "{check}");
+
+    // The first hint creates the Secret from a file, and the second adds another key to it.
+    std::fs::write(world.work().join("FILE"), "content").unwrap();
+    follow_refusal(world, "variable `TOKEN`");
+    let source = json!({"secretKeyRef": {"name": "ldap", "key": "other"}});
+    world.set_field(field, json!([{"name": "TOKEN", "valueFrom": source}]));
+    follow_refusal(world, "has no key `other`");
+    assert_eq!(world.namespace.pods(), pods, "a refused upgrade leaves the pod alone");
+    world.mqctl(&UPGRADE).expect(0);
+
+    // Now the Secret disappears behind mqctl's back, and the pod is evicted.
+    world.namespace.kubectl(&["delete", "secret", "ldap"]);
+    world.namespace.kubectl(&["delete", "pod", world.pod(0)]);
+    let report = until_first(world, "MISSING-OBJECT");
+    world.mqctl(&UPGRADE).expect(78);
+
+    Advised::default().follow(world, &report["findings"][0]);
+    world.namespace.until("the broker is ready", BOOT, |namespace| {
+        ready(&namespace.object("pod", world.pod(0)))
+    });
+    world.assert_healthy();
+}
+
+#[track_caller]
+fn follow_refusal(world: &World, words: &str) {
+    let refused = world.mqctl(&UPGRADE).expect(78).assert_stderr(&[words]);
+    let mut hints = refused.stderr.lines().filter_map(|line| line.strip_prefix("hint: "));
+    let command = hints.find(|hint| hint.starts_with("kubectl ")).expect("a command");
+    World::run(&mut shell(world, command)).expect(0);
+}

@@ -1,0 +1,245 @@
+//! The objects that new pods refer to.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::{DEPLOYED, UPGRADE, changed};
+use crate::doctor;
+use crate::harness::objects::{self, named};
+use crate::harness::world::World;
+
+const PLAN: [&str; 2] = ["plan", "prodmq"];
+
+/// The next revision adds these fields to the pod, and these objects to the release.
+fn adding(fields: &Value, objects: &[Value]) -> World {
+    let parse = |document| serde_yaml::from_str(document).unwrap();
+    let mut documents: Vec<Value> = DEPLOYED.split("---\n").skip(1).map(parse).collect();
+    let pod = &mut documents[1]["spec"]["template"]["spec"];
+    for (field, value) in fields.as_object().unwrap() {
+        match (field.as_str(), &mut pod["containers"]) {
+            ("containers", Value::Array(containers)) => containers.push(value[0].clone()),
+            _ => pod[field] = value.clone(),
+        }
+    }
+
+    let manifest: Vec<String> = documents.iter().chain(objects).map(Value::to_string).collect();
+    let manifest = format!("---\n{}\n", manifest.join("\n---\n"));
+    let world = changed(&manifest);
+    world.write("cluster/template", &manifest);
+    world
+}
+
+fn sidecar(field: &str, value: Value) -> Value {
+    json!({"containers": [{"name": "agent", field: [value]}]})
+}
+
+fn variable(source: &str, name: &str, key: &str) -> Value {
+    sidecar("env", json!({"name": "TOKEN", "valueFrom": {source: {"name": name, "key": key}}}))
+}
+
+fn ldap_variable() -> Value {
+    variable("secretKeyRef", "ldap", "token")
+}
+
+fn mounted(mut volume: Value) -> Value {
+    volume["name"] = "extra".into();
+    let mut pod = sidecar("volumeMounts", json!({"name": "extra", "mountPath": "/extra"}));
+    pod["volumes"] = json!([volume]);
+    pod
+}
+
+fn with_key(kind: &str, name: &str, key: &str) -> Value {
+    json!({"kind": kind, "metadata": {"name": name}, "data": {key: "Y2FuYXJ5"}})
+}
+
+#[test]
+fn check_plan_and_upgrade_name_a_misspelled_secret() {
+    let world = adding(&ldap_variable(), &[]);
+
+    let upgrade = world.run(&UPGRADE).assert_exit(78);
+    upgrade.assert_unchanged();
+    assert_snapshot!(upgrade.output(), @"");
+    assert_eq!(world.run(&PLAN).assert_exit(78).stderr, upgrade.stderr);
+
+    let report = world.run(&["check", "prodmq", "-o", "json"]).assert_exit(1).json();
+    let check = &report["checks"][5];
+    assert_eq!((&check["name"], &check["status"]), (&json!("references"), &json!("failed")));
+    assert!(upgrade.stderr.contains(check["message"].as_str().unwrap()), "{check}");
+
+    world.object("secret.ldap", &with_key("Secret", "ldap", "token"));
+    world.run(&UPGRADE).assert_exit(0);
+}
+
+#[test]
+fn follows_each_kind_of_reference() {
+    let item = json!([{"key": "other", "path": "file"}]);
+    let init = json!({"name": "prepare", "envFrom": [{"secretRef": {"name": "gone"}}]});
+    let cases = [
+        (
+            variable("secretKeyRef", "present", "other"),
+            "Secret `present`, which has no key `other`",
+        ),
+        (
+            variable("configMapKeyRef", "gone", "key"),
+            "`TOKEN` of container `agent` refers to ConfigMap",
+        ),
+        (variable("configMapKeyRef", "binary", "key"), "ConfigMap `binary`, which has no key"),
+        (variable("configMapKeyRef", "prodmq-config", "other"), "has no key `other`"),
+        (variable("secretKeyRef", "prodmq-mqctl-credentials", "pasword"), "has no key `pasword`"),
+        (
+            sidecar("envFrom", json!({"configMapRef": {"name": "gone"}})),
+            "`envFrom` of container `agent`",
+        ),
+        (
+            json!({"initContainers": [init]}),
+            "`envFrom` of container `prepare` refers to Secret `gone`",
+        ),
+        (
+            mounted(json!({"secret": {"secretName": "gone"}})),
+            "volume `extra` refers to Secret `gone`",
+        ),
+        (
+            mounted(json!({"secret": {"secretName": "present", "items": item}})),
+            "has no key `other`",
+        ),
+        (
+            mounted(json!({"projected": {"sources": [{"configMap": {"name": "gone"}}]}})),
+            "ConfigMap `gone`",
+        ),
+        (mounted(json!({"csi": {"nodePublishSecretRef": {"name": "gone"}}})), "Secret `gone`"),
+        (
+            mounted(json!({"persistentVolumeClaim": {"claimName": "gone"}})),
+            "PersistentVolumeClaim `gone`",
+        ),
+        (json!({"serviceAccountName": "gone"}), "ServiceAccount `gone`"),
+        (json!({"priorityClassName": "gone"}), "PriorityClass `gone`"),
+        (json!({"runtimeClassName": "gone"}), "RuntimeClass `gone`"),
+    ];
+
+    for (fields, expected) in cases {
+        let world = adding(&fields, &[]);
+        world.object("secret.present", &with_key("Secret", "present", "key"));
+        let binary =
+            json!({"kind": "ConfigMap", "metadata": {"name": "binary"}, "binaryData": {"key": ""}});
+        world.object("configmap.binary", &binary);
+
+        let run = world.run(&PLAN).assert_exit(78);
+        assert!(run.stderr.contains(expected) && !run.stderr.contains("Y2FuYXJ5"), "{run}");
+    }
+}
+
+#[test]
+fn accepts_what_kubernetes_would_start() {
+    let optional = json!({"name": "gone", "optional": true});
+    let certificate = json!({
+        "apiVersion": "cert-manager.io/v1", "kind": "Certificate",
+        "metadata": {"name": "issued"}, "spec": {"secretName": "ldap"},
+    });
+    let mut synced = mounted(json!({"csi": {"driver": "secrets-store.csi.k8s.io"}}));
+    synced["containers"][0]["env"] = ldap_variable()["containers"][0]["env"].take();
+
+    let cases = [
+        (sidecar("envFrom", json!({"secretRef": optional})), vec![]),
+        (mounted(json!({"configMap": optional})), vec![]),
+        (json!({"volumes": [{"name": "unused", "secret": {"secretName": "gone"}}]}), vec![]),
+        (
+            json!({"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "x"}}]}),
+            vec![],
+        ),
+        (json!({"imagePullSecrets": [{"name": "gone"}], "serviceAccountName": "default"}), vec![]),
+        (variable("secretKeyRef", "prodmq-mqctl-credentials", "rabbitmq-password"), vec![]),
+        (ldap_variable(), vec![with_key("Secret", "ldap", "token")]),
+        (ldap_variable(), vec![certificate]),
+        (synced, vec![]),
+    ];
+    for (fields, objects) in cases {
+        let run = adding(&fields, &objects).run(&PLAN).assert_exit(0);
+        assert!(run.stdout.contains("3 brokers restarted"), "{run}");
+    }
+}
+
+#[test]
+fn accepts_a_secret_from_a_hook() {
+    let world = adding(&ldap_variable(), &[]);
+    let mut hook = with_key("Secret", "ldap", "token");
+    hook["metadata"]["annotations"] = json!({"helm.sh/hook": "pre-upgrade"});
+    world.write("cluster/template", &format!("---\n{hook}\n"));
+
+    world.run(&PLAN).assert_exit(0);
+}
+
+#[test]
+fn refuses_an_object_that_the_upgrade_removes() {
+    let world = adding(&variable("configMapKeyRef", "old", "key"), &[]);
+    let old = with_key("ConfigMap", "old", "key");
+    world.object("configmap.old", &old);
+    world.write("cluster/manifest", &format!("{DEPLOYED}---\n{old}\n"));
+
+    let run = world.run(&PLAN).assert_exit(78);
+    assert!(run.stderr.contains("ConfigMap `old`, whose key `key` this change removes"), "{run}");
+}
+
+#[test]
+fn a_forbidden_read_warns_and_hides_no_other_object() {
+    let mut fields = ldap_variable();
+    fields["priorityClassName"] = "high".into();
+    let world = adding(&fields, &[]);
+    let forbidden = "Error from server (Forbidden): priorityclasses \"high\" is forbidden";
+    world.respond("kubectl * get *priorityclass/high*", 1, "", forbidden);
+    world.run(&PLAN).assert_exit(78);
+
+    world.object("secret.ldap", &with_key("Secret", "ldap", "token"));
+    let run = world.run(&UPGRADE).assert_exit(0);
+    assert!(run.stderr.contains("the pods need them: PriorityClass/high"), "{run}");
+}
+
+#[test]
+fn an_unanswered_read_changes_nothing() {
+    let world = adding(&ldap_variable(), &[]);
+    world.respond("kubectl * get *secret/ldap*", 1, "", "Unable to connect to the server: EOF");
+    world.run(&UPGRADE).assert_exit(69).assert_unchanged();
+}
+
+#[test]
+fn a_change_without_a_restart_goes_ahead() {
+    let deployed =
+        DEPLOYED.replace("terminationGracePeriodSeconds: 600", "priorityClassName: gone");
+    let world = changed(&deployed.replace("maxUnavailable: 1", "maxUnavailable: 0"));
+    world.write("cluster/manifest", &deployed);
+
+    world.run(&UPGRADE).assert_exit(0);
+}
+
+/// The last pod has the variable already, and Kubernetes can't create its container.
+fn stuck(next: &Value, message: &str) -> World {
+    let world = doctor::probed(adding(next, &[]));
+    let waiting = json!({"reason": "CreateContainerConfigError", "message": message});
+    let status =
+        json!({"containerStatuses": [{"name": "rabbitmq", "state": {"waiting": waiting}}]});
+    let mut pod = objects::pod("prodmq-2", &status);
+    pod["spec"]["containers"][0]["env"] = ldap_variable()["containers"][0]["env"].take();
+
+    world.object("pod.prodmq-2", &pod);
+    world.write("cluster/probe.prodmq-2", "");
+    world
+}
+
+fn first_finding(world: &World) -> Value {
+    world.run(&["doctor", "prodmq", "-o", "json"]).json()["findings"][0].take()
+}
+
+#[test]
+fn doctor_does_not_advise_the_same_upgrade() {
+    let world = stuck(&ldap_variable(), "couldn't find key token in Secret rabbitmq/ldap");
+    world.object("secret.ldap", &named("Secret", "ldap"));
+
+    let finding = first_finding(&world);
+    assert_eq!(finding["code"], "MISSING-OBJECT", "{finding:#}");
+    assert_snapshot!(format!("{}\n{}", finding["message"], finding["steps"]), @"");
+}
+
+#[test]
+fn doctor_advises_the_upgrade_once_the_profile_is_corrected() {
+    let world = stuck(&json!({}), "secret \"ldap\" not found");
+    assert_eq!(first_finding(&world)["fix"], "mqctl upgrade prodmq");
+}
