@@ -11,7 +11,7 @@ use crate::kube::op::Op;
 use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::profile::Release;
-use crate::release::state::ClusterState;
+use crate::release::state::{ClusterState, PodState};
 use crate::text::Text;
 use crate::ui::page::Page;
 
@@ -25,6 +25,7 @@ pub use step::{Condition, Impact, Step};
 
 mod consent;
 pub(crate) mod create_secret;
+mod dead_letters;
 pub(crate) mod execution;
 mod gitops;
 mod guard;
@@ -75,6 +76,8 @@ pub struct Plan {
     pub lease: Option<LeaseRequest>,
     /// The operation for the record, if the plan is not the main one of its command.
     pub operation: Option<OperationKind>,
+    /// The pods whose broker container was running when the plan was made.
+    pub running_pods: Vec<(String, PodState)>,
 }
 
 /// The programs that keep a release in the state that they know, as they were before the plan.
@@ -98,6 +101,7 @@ impl Plan {
             operator: operator::OperatorState::of(release, state),
             git_sync: state.git_sync.clone(),
         };
+        let running = state.pods.iter().filter(|pod| pod.is_running());
 
         let mut plan = Self {
             command,
@@ -116,6 +120,7 @@ impl Plan {
             protected: profile.protected || state.secret_annotations.is_protected,
             lease: Some(LeaseRequest::on(profile, state)),
             operation: None,
+            running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
         };
         plan.suspend_controllers();
         plan

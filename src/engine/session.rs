@@ -8,7 +8,7 @@ use super::consent::{Consent, require_consent};
 use super::execution::Execution;
 use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, Finding};
-use super::{Impact, Plan, guard, hooks, outdated, run};
+use super::{Impact, Plan, dead_letters, guard, hooks, outdated, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
@@ -154,6 +154,7 @@ impl Context {
         plan.suspend_controllers();
 
         guard::check_all(self, &mut plan)?;
+        dead_letters::add_warning(self, &mut plan)?;
         Ok(plan)
     }
 

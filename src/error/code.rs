@@ -100,6 +100,7 @@ error_codes! {
     Unacked = "UNACKED",
     Redelivery = "REDELIVERY",
     DeadLetters = "DEAD-LETTERS",
+    AtMostOnce = "AT-MOST-ONCE",
     Dropped = "DROPPED",
     Unroutable = "UNROUTABLE",
     Leak = "LEAK",

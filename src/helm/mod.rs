@@ -413,6 +413,7 @@ pub fn repositories() -> CommandSpec {
 /// release.
 pub fn uninstall(target: &Target) -> Op {
     change_release(target, "uninstall", Effect::Uninstalls { release: target.release.clone() })
+        .stopping_from(target, 0)
 }
 
 /// Rolls a release whose upgrade was interrupted back to the revision before.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::objects::Kind;
 use super::permissions::Permission;
+use super::target::Target;
 use crate::system::process::CommandSpec;
 
 /// A command for a step of a plan. A step takes nothing else, so no command gets into a plan until
@@ -15,6 +16,18 @@ pub struct Op {
     command: CommandSpec,
     needs: Needs,
     effect: Effect,
+    stopped: StoppedPods,
+}
+
+/// The pods whose brokers an operation stops, for good or for a restart.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum StoppedPods {
+    Named(Vec<String>),
+    /// The pods of a StatefulSet from this ordinal on.
+    From {
+        stateful_set: String,
+        ordinal: u32,
+    },
 }
 
 /// The permissions of an operation in the namespace of the release. Reading an object by its name
@@ -53,7 +66,7 @@ pub enum Effect {
 
 impl Op {
     pub fn new(command: CommandSpec, needs: Needs, effect: Effect) -> Self {
-        Self { command, needs, effect }
+        Self { command, needs, effect, stopped: StoppedPods::Named(Vec::new()) }
     }
 
     /// An operation that uses each of these verbs on objects of each of these kinds. It changes the
@@ -90,6 +103,31 @@ impl Op {
     #[must_use]
     pub(crate) fn with_effect(self, effect: Effect) -> Self {
         Self { effect, ..self }
+    }
+
+    /// States that the operation stops the brokers in these pods, so that its plan warns of the
+    /// messages that this can drop.
+    #[must_use]
+    pub(crate) fn stopping(self, pods: &[impl AsRef<str>]) -> Self {
+        let names = pods.iter().map(|pod| pod.as_ref().to_owned()).collect();
+        Self { stopped: StoppedPods::Named(names), ..self }
+    }
+
+    /// Like [`Self::stopping`], for the target's pods from this ordinal on.
+    #[must_use]
+    pub(crate) fn stopping_from(self, target: &Target, ordinal: u32) -> Self {
+        let stateful_set = target.stateful_set.clone();
+        Self { stopped: StoppedPods::From { stateful_set, ordinal }, ..self }
+    }
+
+    pub(crate) fn stops(&self, pod: &str) -> bool {
+        match &self.stopped {
+            StoppedPods::Named(names) => names.iter().any(|name| name == pod),
+            StoppedPods::From { stateful_set, ordinal } => {
+                let (set, number) = pod.rsplit_once('-').unwrap_or_default();
+                set == stateful_set && number.parse().is_ok_and(|number: u32| number >= *ordinal)
+            }
+        }
     }
 
     pub fn command(&self) -> &CommandSpec {

@@ -106,7 +106,7 @@ pub fn own_ordinals_field(target: &Target, set: &str, start: usize) -> Op {
 /// Ends the first process of the container, so that the kubelet restarts the container in the same
 /// pod.
 pub fn restart_container(target: &Target, pod: &str) -> Op {
-    run_script(target, pod, "kill -TERM 1\n".to_owned())
+    run_script(target, pod, "kill -TERM 1\n".to_owned()).stopping(&[pod])
 }
 
 fn run_script(target: &Target, pod: &str, script: String) -> Op {

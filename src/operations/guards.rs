@@ -1,8 +1,14 @@
-//! The checks that keep the data when pods go away.
+//! The checks that keep the data when pods go away, and make sure that new ones can start.
 
+use std::sync::Arc;
+
+use anyhow::Result;
 use serde_json::json;
 
-use crate::engine::{Impact, Step};
+use crate::context::Context;
+use crate::profile::Release;
+use crate::release::references::{self, Planned};
+use crate::engine::{Guard, Impact, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
@@ -90,6 +96,43 @@ impl DataInPods {
             };
             Some(Self { code, reason, fix })
         })
+    }
+}
+
+/// Refuses to delete pods whose successors couldn't start, because a Secret or another object that
+/// they refer to is gone.
+#[derive(Debug)]
+pub(super) struct ReferenceGuard {
+    release: Release,
+    spec: Option<StatefulSetSpec>,
+    planned: Planned,
+}
+
+impl ReferenceGuard {
+    pub(super) fn new(live: &Live) -> Arc<Self> {
+        Self::with(live, Planned::default())
+    }
+
+    /// For a rotation, which writes mqctl's own Secret before any pod starts.
+    pub(super) fn for_rotation(live: &Live) -> Arc<Self> {
+        Self::with(live, Planned::by_deploy(live.release(), &[], &[]))
+    }
+
+    fn with(live: &Live, planned: Planned) -> Arc<Self> {
+        let spec = live.stateful_set_spec().cloned();
+        Arc::new(Self { release: live.release().clone(), spec, planned })
+    }
+}
+
+impl Guard for ReferenceGuard {
+    fn check(&self, context: &Context) -> Result<Vec<Text>> {
+        let Some(spec) = &self.spec else { return Ok(Vec::new()) };
+
+        let report = references::check(&context.tools, &self.release.target, spec, &self.planned)?;
+        match report.refusal(&self.release) {
+            Some(failure) => Err(failure.into()),
+            None => Ok(Vec::new()),
+        }
     }
 }
 

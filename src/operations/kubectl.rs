@@ -24,7 +24,7 @@ pub(super) fn scale(target: &Target, replicas: u32) -> Op {
     let args = ["scale", "statefulset", &target.stateful_set, "--replicas", &replicas.to_string()];
     let needs = Needs::Permissions(vec![("patch", "apps", "statefulsets/scale")]);
     let effect = if replicas == 0 { Effect::StopsLastBroker } else { Effect::ChangesStatefulSet };
-    Op::new(call(target, &args), needs, effect)
+    Op::new(call(target, &args), needs, effect).stopping_from(target, replicas)
 }
 
 /// Deletes pods, and waits up to 10 minutes until they are gone.
@@ -48,7 +48,7 @@ fn delete_pods_with(target: &Target, pods: &[impl AsRef<str>], grace: Grace, wai
 
     let mut args = [&["delete", "--ignore-not-found"], grace, wait].concat();
     args.extend(names.iter().map(String::as_str));
-    Op::on_objects(call(target, &args), &["delete"], &[Kind::Pod])
+    Op::on_objects(call(target, &args), &["delete"], &[Kind::Pod]).stopping(pods)
 }
 
 /// Deletes the StatefulSet, but leaves its pods and volume claims, whatever its retention policy

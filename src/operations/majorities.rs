@@ -120,7 +120,7 @@ fn interruptions(cluster: &ClusterQueues) -> Vec<Text> {
     if cluster.brokers.len() < 3 {
         warnings.push(Text::from(
             "with fewer than 3 brokers, quorum queues and streams are unavailable during a \
-             restart; they keep their messages",
+             restart",
         ));
     }
 

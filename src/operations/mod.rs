@@ -7,6 +7,7 @@
 //! |---|---|
 //! | Kubernetes would delete volumes | `guards::require_retained_volumes` |
 //! | a new pod would start without the data | `guards::require_lasting_data`, or the step becomes destructive |
+//! | a new pod refers to a missing object | `guards::ReferenceGuard` |
 //! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
 //! | Argo CD, Flux or the operator would undo the steps | the engine suspends them, based on each call's [`Effect`](crate::kube::op::Effect) |
 //! | the release is protected | the engine asks for its name at a terminal before any destructive step |

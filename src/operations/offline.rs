@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use super::kubectl::{self, Grace};
 use super::majorities::{self, MajorityGuard, SmallQueues};
-use super::{guards, statefulset};
+use super::guards::{self, ReferenceGuard};
+use super::statefulset;
 use crate::engine::{Action, Condition, Step};
 use crate::error::Failure;
 use crate::kube::helper_pod;
@@ -33,6 +34,7 @@ pub(crate) struct Offline<'a> {
     manifest: &'a Value,
     fate: PodFate,
     guard: Arc<MajorityGuard>,
+    references: Arc<ReferenceGuard>,
 }
 
 impl<'a> Offline<'a> {
@@ -46,7 +48,7 @@ impl<'a> Offline<'a> {
 
         let pods: Vec<&str> = live.names().pods.iter().map(String::as_str).collect();
         let guard = Arc::new(MajorityGuard::new(live, &pods, SmallQueues::Pause, false));
-        Ok(Self { live, manifest, fate, guard })
+        Ok(Self { live, manifest, fate, guard, references: ReferenceGuard::new(live) })
     }
 
     /// Adds the actions that take one broker offline as soon as no queue needs it. `last_look` runs
@@ -71,12 +73,13 @@ impl<'a> Offline<'a> {
     fn stop(&self, mut step: Step, pods: &[String]) -> Step {
         let target = self.live.target();
         if self.fate == PodFate::Deleted {
+            step.guards.push(self.references.clone());
             step = statefulset::save_and_remove(self.live, step, self.manifest);
         }
 
         for pod in pods.iter().rev() {
             let stop = Function::StopBroker.without_input().within(Duration::from_secs(600));
-            step = step.run(stop.op(target, pod));
+            step = step.run(stop.op(target, pod).stopping(&[pod]));
 
             // The broker has stopped already, so its preStop hook has nothing to wait for.
             if self.fate == PodFate::Deleted {

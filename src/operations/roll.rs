@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::guards;
+use super::guards::{self, ReferenceGuard};
 use super::kubectl::{self, Grace};
 use super::majorities::{self, MajorityGuard, SmallQueues};
 use crate::engine::{Condition, Step};
@@ -27,6 +27,8 @@ pub(crate) struct Roll<'a> {
     /// The number of brokers during the restart.
     size: u32,
     guard: Arc<MajorityGuard>,
+    /// A deploy has checked the references of its own, new template.
+    references: Option<Arc<ReferenceGuard>>,
 }
 
 impl<'a> Roll<'a> {
@@ -36,16 +38,16 @@ impl<'a> Roll<'a> {
     /// The brokers would come back without their data: exit 78. A deploy needs the release name
     /// instead, because it may be the cure.
     pub(crate) fn new(live: &'a Live, reason: Reason, pods: &[&str]) -> Result<Self, Failure> {
-        let size = match reason {
+        let (size, references) = match reason {
             Reason::Request { .. } => {
                 guards::require_lasting_data(live, "a restart")?;
-                live.size()
+                (live.size(), Some(ReferenceGuard::new(live)))
             }
             Reason::NewPassword => {
                 guards::require_lasting_data(live, "a new password")?;
-                live.size()
+                (live.size(), Some(ReferenceGuard::for_rotation(live)))
             }
-            Reason::NewConfiguration { brokers } => brokers,
+            Reason::NewConfiguration { brokers } => (brokers, None),
         };
 
         // With fewer than three brokers every restart interrupts the queues, so a refusal would
@@ -57,12 +59,16 @@ impl<'a> Roll<'a> {
         let may_be_booting = reason != Reason::Request { is_resumed: false };
         let mut guard = MajorityGuard::new(live, pods, small_queues, may_be_booting);
         guard.warns = !matches!(reason, Reason::NewConfiguration { .. });
-        Ok(Self { live, size, guard: Arc::new(guard) })
+        Ok(Self { live, size, guard: Arc::new(guard), references })
     }
 
     /// Plans to restart one broker as soon as no queue needs it, and to wait for `until`.
     pub(crate) fn restart(&self, pod: &str, detail: &str, until: Condition) -> Step {
-        let step = Step::changes(format!("restart {pod}"), detail);
+        let mut step = Step::changes(format!("restart {pod}"), detail);
+        if let Some(references) = &self.references {
+            step.guards.push(references.clone());
+        }
+
         let step = majorities::wait_until_spare(step, &self.guard, pod, self.size)
             .run(kubectl::delete_pods(self.live.target(), &[pod], Grace::Full))
             .wait(until)

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use super::guards::{self, WHEN_DELETED, WHEN_SCALED};
+use super::guards::{self, ReferenceGuard, WHEN_DELETED, WHEN_SCALED};
 use super::kubectl::{self, Grace};
 use crate::engine::{Condition, Step};
 use crate::error::Failure;
@@ -60,6 +60,9 @@ pub(crate) fn shut_down(live: &Live, reason: &Shutdown) -> Result<Vec<Step>, Fai
 
     if let Some(first) = steps.first_mut() {
         first.warnings = warnings(live, reason);
+        if matches!(reason, Shutdown::NewCookie) {
+            first.guards.push(ReferenceGuard::for_rotation(live));
+        }
     }
     if matches!(reason, Shutdown::Redeploy) {
         steps.insert(0, check_permission(live.target()));

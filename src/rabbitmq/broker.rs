@@ -40,6 +40,8 @@ pub enum Function {
     ListQueues,
     #[strum(serialize = "mqctl_clients:list")]
     ListClients,
+    #[strum(serialize = "mqctl_dead_letters:at_risk")]
+    ListDeadLetterRisks,
     #[strum(serialize = "mqctl_traffic:sample")]
     SampleTraffic,
     #[strum(serialize = "mqctl_connections:close")]

@@ -44,6 +44,7 @@ fn call_function(
         "mqctl_status:read" => return Some(status(cluster, pod, input)),
         "mqctl_queues:list" => queues(cluster, input["withCounts"] == true),
         "mqctl_clients:list" | "mqctl_repair:repair" => json!([]),
+        "mqctl_dead_letters:at_risk" => json!({"total": 0, "queues": []}),
         "mqctl_move:move" => json!({"moved": input["limit"]}),
         "mqctl_users:write" => json!({"problem": null}),
         "mqctl_backup:count" | "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),

@@ -236,7 +236,7 @@ fn effects(context: &Context, change: &ReleaseChange<'_>, plan: &Plan) -> Vec<[S
     };
 
     let mut lost = match census.map(|census| Census::fleeting(&census.queues)) {
-        Some(None) => "a restart loses none at the moment".to_owned(),
+        Some(None) => "no queue holds transient messages right now".to_owned(),
         Some(Some(fleeting)) => format!("a restart loses the transient ones: now {fleeting}"),
         None => "a restart loses the transient ones; their number is unknown".to_owned(),
     };

@@ -318,7 +318,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
 
     let stdin = profile.values_for_stdin(values);
     let upgrade = helm::upgrade_install(target, &change.chart, stdin, profile.timeouts.install);
-    Ok(step.run(upgrade).done(done))
+    Ok(step.run(upgrade.stopping(&rollout::restarting(change))).done(done))
 }
 
 /// Lets the step write the built-in chart to the folder that Helm reads it from, if the release

@@ -113,7 +113,7 @@ pub(crate) fn unready<'a>(state: &ClusterState, names: &'a ResourceNames) -> Vec
 }
 
 /// The running pods that the change replaces, in the order of the StatefulSet controller.
-fn restarting<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
+pub(super) fn restarting<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
     let running = change.state.pods.iter().filter(|pod| pod.is_running());
     let mut pods: Vec<&BrokerPod> = running.filter(|pod| is_replaced(change, pod)).collect();
     pods.sort_by_key(|pod| Reverse(pod.ordinal()));

@@ -136,6 +136,7 @@ details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
     IsUnconsumed = is_map(Counts) andalso map_get(ready, Counts) > 0 andalso map_get(consumers, Counts) =:= 0,
     #{
       settings => Settings,
+      atMostOnce => mqctl_dead_letters:describe(Queue, Settings),
       deadLetterTargets => dead_letter_targets(Name, IsUnconsumed andalso Settings),
       policies => [ mqctl_text:from_bytes(Policy) || Policy <- [rabbit_policy:name(Queue), rabbit_policy:name_op(Queue)], is_binary(Policy) ],
       bindings => [ [mqctl_text:from_bytes(Exchange), mqctl_text:from_bytes(Key)]

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{ClientId, Count};
+use crate::rabbitmq::dead_letters::AtMostOnce;
 use crate::rabbitmq::queues::{QueueCounts, QueueName};
 use crate::system::units::{approximate, whole};
 
@@ -27,6 +28,8 @@ pub struct QueueTraffic {
     pub settings: BTreeMap<String, Value>,
     /// The queues that the dead letters of a queue without consumers can reach. `None` if unknown.
     pub dead_letter_targets: Option<Vec<String>>,
+    /// Set if the queue has a dead-letter exchange, and may drop messages on their way there.
+    pub at_most_once: Option<AtMostOnce>,
     pub policies: Vec<String>,
     /// Exchange and routing key.
     pub bindings: Vec<(String, String)>,

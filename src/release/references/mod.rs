@@ -52,21 +52,6 @@ enum Problem {
     BeingDeleted,
 }
 
-/// Refuses to replace pods of this StatefulSet if their successors couldn't start.
-///
-/// # Errors
-/// An object is missing (exit 78, nothing changed), or the API server did not answer.
-pub(crate) fn require_present(
-    tools: &CommandRunner,
-    release: &Release,
-    set: &StatefulSetSpec,
-) -> Result<()> {
-    match check(tools, &release.target, set, &Planned::default())?.refusal(release) {
-        Some(failure) => Err(failure.into()),
-        None => Ok(()),
-    }
-}
-
 /// Finds what the pods of this StatefulSet will lack once the `planned` objects are in place.
 ///
 /// # Errors

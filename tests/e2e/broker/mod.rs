@@ -175,6 +175,9 @@ fn queues(caller: &Caller<'_>) {
     client.fill("Grüße 中", Kind::Classic, 2, None);
     client.fill("quorum", Kind::Quorum, 5, None);
     client.fill_stream("stream", 3);
+    let at_risk = caller.call(Function::ListDeadLetterRisks, json!({"limit": 10}));
+    assert_eq!(at_risk, json!({"total": 0, "queues": []}));
+
     let clients = client.held_while(|| caller.call(Function::ListClients, json!({})));
     assert_eq!(clients, json!([{"user": "user", "vhost": "/"}]));
 

@@ -17,10 +17,15 @@ use crate::harness::world::{NAME, World};
 use client::{BYSTANDER, Client, EXCHANGE, properties, routing_key};
 
 mod client;
+mod delays;
 
 pub(crate) fn tests() -> Vec<Test> {
     let commands = |tag: &'static str| {
         Setup::builtin(Helm::Four, tag, 1).test(&format!("commands, {}", version(tag)), commands)
+    };
+    let delays = |tag: &'static str| {
+        let name = format!("delayed messages, {}", version(tag));
+        Setup::builtin(Helm::Four, tag, 1).test(&name, delays::survive_a_restart)
     };
     vec![
         commands(OLD).long(),
@@ -28,6 +33,9 @@ pub(crate) fn tests() -> Vec<Test> {
         commands(KHEPRI).long(),
         Setup::builtin(Helm::Three, KHEPRI, 1).test("killed move", killed_move).long(),
         Setup::builtin(Helm::Four, MNESIA, 2).test("between brokers", between_brokers).long(),
+        delays(OLD).long(),
+        delays(MNESIA).long(),
+        delays(KHEPRI).long(),
     ]
 }
 

@@ -288,3 +288,22 @@ fn a_name_from_a_client_begins_no_line_and_no_flag() {
     }
     assert!(finding(&world, "NO-CONSUMER")["fix"].as_str().unwrap().contains(" -- $'--yes"));
 }
+
+#[test]
+fn offers_a_policy_that_keeps_the_settings_of_a_delay_queue() {
+    let delay = |consumers: u32| {
+        changed(|sample| {
+            let policy = json!({"dead-letter-exchange": "work", "message-ttl": 5000});
+            sample["queues"].as_array_mut().unwrap().push(json!({
+                "id": ["shop", "retry.5s"], "type": "quorum", "settings": policy,
+                "counts": {"ready": 3, "unacked": 0, "consumers": consumers},
+                "atMostOnce": {"policyPriority": 4, "policyDefinition": policy},
+            }));
+        })
+    };
+
+    let found = finding(&delay(0), "AT-MOST-ONCE");
+    assert_eq!(found["severity"], "information");
+    assert_snapshot!(found["fix"].as_str().unwrap(), @"");
+    assert_eq!(finding(&delay(1), "AT-MOST-ONCE"), Value::Null);
+}

@@ -82,6 +82,7 @@ fn lists_all_codes() {
     UNACKED              a consumer holds messages and does not acknowledge them
     REDELIVERY           a poison message loops between a queue and its consumer
     DEAD-LETTERS         a dead-letter queue fills up
+    AT-MOST-ONCE         a queue can drop delayed or dead-lettered messages when a broker stops
     DROPPED              a queue drops or refuses messages at a limit
     UNROUTABLE           an exchange drops messages that reach no queue
     LEAK                 an application does not close its connections or channels

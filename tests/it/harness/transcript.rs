@@ -43,8 +43,8 @@ impl Transcript {
         self.plan_changes().iter().map(|call| call.verb()).collect()
     }
 
-    /// Leaves out the second reading of the state, which precedes the first change of every plan.
-    /// It has tests of its own.
+    /// Leaves out the second reading of the state, which precedes the first change of every plan,
+    /// and the question about dead letters before a broker stops. Both have tests of their own.
     fn shown_calls(&self) -> Vec<&Call> {
         let first_change = self.calls.iter().position(Call::is_change).unwrap_or(0);
 
@@ -53,7 +53,7 @@ impl Transcript {
             let is_repeated = position < first_change
                 && ["list", "get"].contains(&call.verb())
                 && shown.contains(&call);
-            if !is_repeated {
+            if !is_repeated && call.function() != Some("mqctl_dead_letters:at_risk") {
                 shown.push(call);
             }
         }

@@ -1,5 +1,6 @@
 //! `mqctl stop`, `start`, `restart`, `scale` and `delete`.
 
+mod dead_letters;
 mod delete;
 mod rebuild;
 pub mod restart;

@@ -34,7 +34,7 @@ fn diff_adds_the_objects_and_no_steps() {
       ~ resources.limits.memory   512Mi -> 2Gi
 
       clients    0 connections must reconnect; 0 queues away during a restart
-      messages   a restart loses none at the moment
+      messages   no queue holds transient messages right now
 
       ~ StatefulSet/prodmq
           spec.template.spec.containers[rabbitmq].resources.limits.memory: 512Mi -> 2Gi
@@ -88,7 +88,7 @@ fn a_named_entry_of_a_list_shows_only_its_changed_field() {
       ~ values.extraEnv.TZ.value   UTC -> CET
 
       clients    0 connections must reconnect; 0 queues away during a restart
-      messages   a restart loses none at the moment
+      messages   no queue holds transient messages right now
 
     --diff shows the 1 changed object, -v the 6 steps
     ");

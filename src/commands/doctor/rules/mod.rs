@@ -6,7 +6,7 @@ use super::without_profile;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
 use Rule::{Application, Broker, Forecast, Queue, Release, Several};
-use applications::{backlog, connections, consumers, links, losses};
+use applications::{backlog, connections, consumers, delays, links, losses};
 
 mod access;
 mod alarms;
@@ -125,6 +125,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Applications, Queue(backlog::no_consumer)),
     (Layer::Applications, Queue(backlog::slow_consumers)),
     (Layer::Applications, Queue(backlog::dead_letters)),
+    (Layer::Applications, Queue(delays::at_most_once)),
     (Layer::Applications, Queue(losses::length_limit)),
     (Layer::Applications, Release(losses::delivery_limit)),
     (Layer::Applications, Several(losses::unroutable)),

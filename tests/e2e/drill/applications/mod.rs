@@ -165,7 +165,13 @@ impl<'a> Drill<'a> {
 
         for _ in 0..3 {
             let report = self.read(&["doctor"], &[]);
-            assert!(!report.to_string().contains("applications\""), "{report:#}");
+
+            // A restart can drop the retries, which is worth knowing but no reason for a warning.
+            let findings = report["findings"].as_array().expect("findings").iter();
+            for finding in findings.filter(|finding| finding["layer"] == "applications") {
+                assert_eq!(finding["code"], "AT-MOST-ONCE", "{report:#}");
+                assert_eq!(finding["severity"], "information", "{report:#}");
+            }
             assert_eq!(report["healthy"], true, "{report:#}");
         }
 

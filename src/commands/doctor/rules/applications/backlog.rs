@@ -99,7 +99,7 @@ pub(crate) fn slow_consumers(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
     Some(finding)
 }
 
-fn has_consumer(queue: &QueueTraffic) -> bool {
+pub(super) fn has_consumer(queue: &QueueTraffic) -> bool {
     queue.counts.is_some_and(|counts| counts.consumers > 0)
         || queue.flows.iter().any(Flow::is_consumer)
 }

@@ -9,6 +9,7 @@ use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
 pub(super) mod backlog;
 pub(super) mod connections;
 pub(super) mod consumers;
+pub(super) mod delays;
 pub(super) mod links;
 pub(super) mod losses;
 pub(super) mod usage;

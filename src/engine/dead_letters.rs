@@ -1,0 +1,44 @@
+//! Warns of the delayed and dead-lettered messages that a plan can drop by stopping a broker,
+//! whichever command has made the plan.
+
+use anyhow::Result;
+
+use super::Plan;
+use crate::context::Context;
+use crate::rabbitmq::broker;
+use crate::rabbitmq::dead_letters::{self, QueuesAtRisk};
+use crate::release::state::PodState;
+use crate::system::secret::SecretStore;
+use crate::text::printable::one_line;
+
+/// Adds the warning if one of the plan's operations stops a running broker.
+pub(crate) fn add_warning(context: &Context, plan: &mut Plan) -> Result<()> {
+    let stops_broker = plan.running_pods.iter().any(|(pod, _)| plan.ops().any(|op| op.stops(pod)));
+
+    // A plan that announces the loss of all messages has nothing to add.
+    if !stops_broker || plan.notes.lost_messages.is_some() {
+        return Ok(());
+    }
+
+    let ready = plan.running_pods.iter().find(|(_, state)| *state == PodState::Ready);
+    let Some((pod, _)) = ready.or(plan.running_pods.first()) else { return Ok(()) };
+    let reply =
+        context.tools.run(&dead_letters::query(&plan.target, pod), &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+
+    let warning = match broker::read::<QueuesAtRisk>(&reply) {
+        Ok(at_risk) => at_risk.warning(),
+        // A broker that isn't ready may still be booting, and then moves no messages.
+        Err(_) if ready.is_none() => None,
+        Err(reason) => Some(
+            format!(
+                "delayed and dead-lettered messages can be lost while a broker stops or starts, \
+                 and mqctl could not check which queues have any: {}",
+                one_line(&reason)
+            )
+            .into(),
+        ),
+    };
+    plan.warnings.extend(warning);
+    Ok(())
+}

@@ -1,0 +1,78 @@
+//! The queues that dead-letter at most once, and so can drop messages when a broker stops.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::broker::Function;
+use super::queues::QueueName;
+use crate::error::code::ErrorCode;
+use crate::kube::target::Target;
+use crate::system::process::CommandSpec;
+use crate::system::units::{count, format_number};
+use crate::text::{Text, mqctl, text};
+
+/// A warning names this many queues, and counts the others.
+const MOST_NAMED: usize = 10;
+
+/// The answer to [`query`].
+#[derive(Debug, Deserialize)]
+pub(crate) struct QueuesAtRisk {
+    total: usize,
+    /// The fullest ones.
+    queues: Vec<QueueAtRisk>,
+}
+
+#[derive(Debug, Deserialize)]
+struct QueueAtRisk {
+    #[serde(flatten)]
+    id: QueueName,
+    /// `None` if the queue wasn't counted in time.
+    messages: Option<u64>,
+}
+
+/// What stands between a queue and at-least-once dead-lettering.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct AtMostOnce {
+    /// The queue was declared with the strategy `at-most-once`, which no policy overrides.
+    pub has_strategy_argument: bool,
+    /// Of the policy that applies to the queue, if there is one.
+    pub policy_priority: Option<i64>,
+    pub policy_definition: Map<String, Value>,
+}
+
+/// Asks the broker in this pod about the queues of its whole cluster.
+pub(crate) fn query(target: &Target, pod: &str) -> CommandSpec {
+    let call = Function::ListDeadLetterRisks.with(json!({"limit": MOST_NAMED}));
+    call.within(Duration::from_secs(15)).on(target, pod)
+}
+
+impl QueuesAtRisk {
+    /// The warning for a plan that stops a broker.
+    pub(crate) fn warning(&self) -> Option<Text> {
+        if self.total == 0 {
+            return None;
+        }
+
+        let mut names = Vec::new();
+        for QueueAtRisk { id, messages } in self.queues.iter().take(MOST_NAMED) {
+            names.push(match messages {
+                Some(messages) => format!("{id} ({})", count(*messages, "message")),
+                None => id.to_string(),
+            });
+        }
+        if self.total > names.len() {
+            names.push(format!("and {} more", format_number(self.total - names.len())));
+        }
+
+        Some(text![
+            "delayed and dead-lettered messages can be lost if they expire or are rejected while \
+             a broker stops or starts. These queues dead-letter at most once: ",
+            names.join(", "),
+            ". To prevent that, see: ",
+            mqctl!["explain", ErrorCode::AtMostOnce].offline(),
+        ])
+    }
+}

@@ -1,0 +1,59 @@
+//! The warning about delayed and dead-lettered messages, in every plan that stops a broker.
+
+use insta::assert_snapshot;
+use serde_json::json;
+
+use crate::doctor::probed;
+use crate::harness::world::World;
+use crate::upgrade::{DEPLOYED, changed, more_memory};
+
+const AT_RISK: &str = "kubectl * mqctl_dead_letters:at_risk";
+
+fn with_delays(world: World) -> World {
+    let queues = json!([
+        {"vhost": "/", "name": "delay", "messages": 600},
+        {"vhost": "shop", "name": "retry\nerror: forged", "messages": null},
+    ]);
+    world.answer(AT_RISK, &json!({"total": 14, "queues": queues}));
+    world
+}
+
+fn warnings(world: &World, command: &str) -> String {
+    let words: Vec<&str> = command.split(' ').chain(["--dry-run", "-o", "json"]).collect();
+    let run = world.run(&words).assert_exit(0);
+    run.assert_unchanged();
+    run.json()["warnings"].to_string()
+}
+
+#[test]
+fn names_the_queues_before_a_restart() {
+    let run = with_delays(probed(World::installed())).run(&["restart", "prodmq", "--yes"]);
+    let run = run.assert_exit(0);
+    assert_snapshot!(run.stderr.lines().find(|line| line.starts_with("warning")).unwrap(), @"");
+}
+
+#[test]
+fn every_command_that_stops_a_broker_warns() {
+    let world = with_delays(probed(World::installed()));
+    for command in ["stop prodmq", "delete prodmq", "credentials rotate prodmq --cookie"] {
+        assert!(warnings(&world, command).contains("`delay` (600 messages)"), "{command}");
+    }
+
+    let world = with_delays(more_memory());
+    for command in ["plan prodmq", "upgrade prodmq", "install prodmq"] {
+        assert!(warnings(&world, command).contains("`delay` (600 messages)"), "{command}");
+    }
+}
+
+#[test]
+fn a_change_without_a_restart_does_not_warn() {
+    let world = with_delays(changed(&DEPLOYED.replace("maxUnavailable: 1", "maxUnavailable: 0")));
+    assert_eq!(warnings(&world, "upgrade prodmq"), "[]");
+}
+
+#[test]
+fn promises_nothing_if_the_broker_does_not_answer() {
+    let world = probed(World::installed());
+    world.refuse(AT_RISK, "timeout");
+    assert!(warnings(&world, "stop prodmq").contains("could not check which queues have any"));
+}
