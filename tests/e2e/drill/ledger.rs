@@ -1,5 +1,5 @@
 //! An application that publishes numbered messages, and remembers each one that a broker has
-//! confirmed.
+//! confirmed. Their sizes vary, and some of them are delayed through a chain of dead-letter queues.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,11 +28,18 @@ const PASSWORD: &str = "clerk-password";
 const EXCHANGE: &str = "ledger";
 const QUORUM: &str = "quorum";
 const STREAM: &str = "stream";
+/// A message waits in `delay` for its own time to live, then in `retry` for that of the queue, and
+/// ends in `due`. Both hops are at least once, because RabbitMQ's default loses messages by design.
+const DELAY: &str = "delay";
+const RETRY: &str = "retry";
+pub(super) const DUE: &str = "due";
 
 /// During a fault, a publisher gives up a confirm after this time, and goes on with the next queue.
 const HASTE: Duration = Duration::from_secs(3);
 /// A healthy broker answers within this time, even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(40);
+/// RabbitMQ sends a dead letter again if its target hasn't confirmed it for three minutes.
+const REDELIVERY: Duration = Duration::from_secs(240);
 /// The traffic moves on to the next broker after this time.
 const VISIT: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_secs(1);
@@ -69,6 +76,19 @@ impl Book {
     fn confirm(&mut self, queue: &str, number: u64) {
         self.messages.entry(queue.to_owned()).or_default().insert(number);
         self.last_at_confirm.insert(number, self.last_number);
+    }
+
+    fn is_announced(&self, loss: &Loss, queue: &str, number: u64) -> bool {
+        let is_covered = match queue {
+            // A delayed message is written again at each hop, so any of them may be among the newest.
+            DELAY => loss.newest || [DELAY, RETRY, DUE].iter().any(|it| loss.emptied.contains(*it)),
+            _ => {
+                loss.emptied.contains(queue)
+                    || loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
+                    || (loss.newest && number > self.last_before_fault)
+            }
+        };
+        (is_covered || loss.all_messages) && number <= self.last_before_audit
     }
 
     /// A message must come before all that were published after its confirm. Those that two
@@ -116,7 +136,8 @@ impl Drop for Traffic {
 }
 
 impl Ledger {
-    /// Creates the user, a quorum queue, a stream, and a classic queue on each broker.
+    /// Creates the user, a quorum queue, a stream, the chain of delays, and a classic queue on each
+    /// broker.
     pub(super) fn open(world: &World) -> Self {
         let create_user = format!(
             "rabbitmqctl add_user {USER} {PASSWORD} && rabbitmqctl set_permissions {USER} '.*' '.*' '.*'"
@@ -128,8 +149,14 @@ impl Ledger {
             Self { namespace, pods, is_on_3_10: world.has_version(OLD), book: Arc::default() };
         let declared = ledger.through(world.pod(0), async |Client { channel, .. }| {
             declare_exchange(channel, EXCHANGE, false).await?;
-            ledger.declare_queue(channel, QUORUM, "quorum").await?;
-            ledger.declare_queue(channel, STREAM, "stream").await
+            ledger.declare_queue(channel, QUORUM, "quorum", FieldTable::default()).await?;
+            ledger.declare_queue(channel, STREAM, "stream", FieldTable::default()).await?;
+
+            let mut after_a_second = dead_lettering_to(DUE);
+            after_a_second.insert("x-message-ttl".into(), AMQPValue::LongInt(1000));
+            ledger.declare_queue(channel, DUE, "quorum", FieldTable::default()).await?;
+            ledger.declare_queue(channel, RETRY, "quorum", after_a_second).await?;
+            ledger.declare_queue(channel, DELAY, "quorum", dead_lettering_to(RETRY)).await
         });
         declared.expect("a new release declares queues");
 
@@ -204,6 +231,11 @@ impl Ledger {
         }
 
         for ((queue, last), pod) in last.iter().zip(self.pods.iter().cycle()) {
+            if queue == DELAY {
+                broken.extend(self.audit_delays(pod, loss).err());
+                continue;
+            }
+
             // Each broker serves a stream from its own copy.
             let readers = if queue == STREAM { &self.pods[..] } else { std::slice::from_ref(pod) };
             broken.extend(
@@ -217,9 +249,7 @@ impl Ledger {
 
     /// Consumes a queue up to its last message, and compares that with the book.
     fn audit_queue(&self, pod: &str, queue: &str, last: u64, loss: &Loss) -> Result<(), String> {
-        let consumed = self.through(pod, async |client| consume(client.channel, queue, last).await);
-        let consumed =
-            consumed.map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
+        let consumed = self.consume(pod, queue, &BTreeSet::from([last]))?;
 
         let mut book = self.book();
         let confirmed = book.messages.remove(queue).unwrap_or_default();
@@ -235,20 +265,58 @@ impl Ledger {
             book.messages.insert(queue.to_owned(), &confirmed & &consumed);
         }
 
-        let is_announced = |number: u64| {
-            let is_covered = loss.all_messages
-                || loss.emptied.contains(queue)
-                || loss.classic_queues_of.iter().any(|home| queue == classic_queue(home))
-                || (loss.newest && number > book.last_before_fault);
-            is_covered && number <= book.last_before_audit
-        };
-        let missing: Vec<&u64> =
-            confirmed.difference(&consumed).filter(|number| !is_announced(**number)).collect();
+        let mut missing: Vec<&u64> = confirmed.difference(&consumed).collect();
+        missing.retain(|number| !book.is_announced(loss, queue, **number));
         if missing.is_empty() {
             Ok(())
         } else {
             Err(format!("`{queue}` has lost confirmed messages on {pod}: {missing:?}"))
         }
+    }
+
+    /// Waits until each delayed message has reached the end of the chain, in any order.
+    fn audit_delays(&self, pod: &str, loss: &Loss) -> Result<(), String> {
+        let mut missing = self.book().messages.remove(DELAY).unwrap_or_default();
+        missing.retain(|number| !self.book().is_announced(loss, DELAY, *number));
+
+        let begun = Instant::now();
+        while !missing.is_empty() {
+            if begun.elapsed() > REDELIVERY {
+                return Err(format!("delayed messages have not reached `{DUE}`: {missing:?}"));
+            }
+            for number in self.consume(pod, DUE, &missing)? {
+                missing.remove(&number);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the numbers of all messages up to the awaited ones, and checks their bodies.
+    fn consume(&self, pod: &str, queue: &str, awaited: &BTreeSet<u64>) -> Result<Vec<u64>, String> {
+        let received = self
+            .through(pod, async |client| receive(client.channel, queue, awaited.clone()).await)
+            .map_err(|error| format!("{pod} serves no consumer of `{queue}`: {error}"))?;
+
+        match received.iter().find(|(number, body)| *body != self.body(queue, *number)) {
+            Some((number, _)) => Err(format!("`{queue}` has damaged message {number} on {pod}")),
+            None => Ok(received.into_iter().map(|(number, _)| number).collect()),
+        }
+    }
+
+    /// Repeats the number up to a size that depends on it. A classic queue keeps messages above
+    /// 4 KiB in other files than small ones, and the largest take several frames.
+    fn body(&self, queue: &str, number: u64) -> Vec<u8> {
+        // The rows that damage the only broker's message store must know what is in it.
+        let stays_small = self.pods.len() == 1 && queue == classic_queue(self.pods[0]);
+        let size = match number {
+            _ if stays_small => 0,
+            _ if number.is_multiple_of(31) => 200_000,
+            _ if number.is_multiple_of(7) => 5_000,
+            _ => 0,
+        };
+
+        let word = format!("{number} ");
+        word.repeat(1 + size / word.len()).into_bytes()
     }
 
     fn audit_exchanges(&self, loss: &Loss) -> Vec<String> {
@@ -270,15 +338,20 @@ impl Ledger {
         let declare = |pod: &&str| {
             let queue = classic_queue(pod);
             let declared = self.through(pod, async |client| {
-                self.declare_queue(client.channel, &queue, "classic").await
+                self.declare_queue(client.channel, &queue, "classic", FieldTable::default()).await
             });
             declared.err().map(|error| format!("{pod} declares no queue: {error}"))
         };
         self.pods.iter().filter_map(declare).collect()
     }
 
-    async fn declare_queue(&self, channel: &Channel, queue: &str, kind: &str) -> lapin::Result<()> {
-        let mut arguments = FieldTable::default();
+    async fn declare_queue(
+        &self,
+        channel: &Channel,
+        queue: &str,
+        kind: &str,
+        mut arguments: FieldTable,
+    ) -> lapin::Result<()> {
         arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
         // RabbitMQ 3.10 places a classic queue on the broker of its client, and rejects the argument
         // that asks for that.
@@ -315,16 +388,20 @@ impl Ledger {
         // A broker also confirms a message that reaches no queue. With this flag it returns the
         // message first.
         let options = BasicPublishOptions { mandatory: true, ..BasicPublishOptions::default() };
-        let persistent = BasicProperties::default().with_delivery_mode(2);
 
         let mut confirmed = BTreeMap::new();
         for queue in self.queues() {
             let number = self.next_number();
-            let (key, body) = (queue.as_str().into(), number.to_string());
+            let (key, body) = (queue.as_str().into(), self.body(&queue, number));
+            let mut properties = BasicProperties::default().with_delivery_mode(2);
+            if queue == DELAY {
+                let milliseconds = 500 * (1 + number % 5);
+                properties = properties.with_expiration(milliseconds.to_string().into());
+            }
+
             let channel = if queue == STREAM { client.stream_channel } else { client.channel };
-            let confirm = channel
-                .basic_publish(EXCHANGE.into(), key, options, body.as_bytes(), persistent.clone())
-                .await?;
+            let confirm =
+                channel.basic_publish(EXCHANGE.into(), key, options, &body, properties).await?;
 
             if let Ok(answer) = timeout(limit, confirm).await
                 && matches!(answer?, Confirmation::Ack(None))
@@ -353,11 +430,12 @@ impl Ledger {
         })
     }
 
+    /// The queues that the application publishes to.
     fn queues(&self) -> Vec<String> {
         self.pods
             .iter()
             .map(|pod| classic_queue(pod))
-            .chain([QUORUM, STREAM].map(str::to_owned))
+            .chain([QUORUM, STREAM, DELAY].map(str::to_owned))
             .collect()
     }
 
@@ -389,8 +467,26 @@ async fn declare_exchange(channel: &Channel, name: &str, passive: bool) -> lapin
         .await
 }
 
-/// Returns the numbers of all messages up to the last one, or up to a silence.
-async fn consume(channel: &Channel, queue: &str, last: u64) -> lapin::Result<Vec<u64>> {
+fn dead_lettering_to(queue: &str) -> FieldTable {
+    let mut arguments = FieldTable::default();
+    for (key, value) in [
+        ("x-dead-letter-exchange", EXCHANGE),
+        ("x-dead-letter-routing-key", queue),
+        ("x-dead-letter-strategy", "at-least-once"),
+        ("x-overflow", "reject-publish"),
+    ] {
+        arguments.insert(key.into(), AMQPValue::LongString(value.into()));
+    }
+    arguments
+}
+
+/// Returns the number and the body of each message, until the awaited ones have come or the queue
+/// falls silent.
+async fn receive(
+    channel: &Channel,
+    queue: &str,
+    mut awaited: BTreeSet<u64>,
+) -> lapin::Result<Vec<(u64, Vec<u8>)>> {
     let mut arguments = FieldTable::default();
     if queue == STREAM {
         arguments.insert("x-stream-offset".into(), AMQPValue::LongString("first".into()));
@@ -400,17 +496,18 @@ async fn consume(channel: &Channel, queue: &str, last: u64) -> lapin::Result<Vec
         .basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), arguments)
         .await?;
 
-    let mut consumed = Vec::new();
-    while !consumed.contains(&last)
+    let mut received = Vec::new();
+    while !awaited.is_empty()
         && let Ok(Some(delivery)) = timeout(PATIENCE, deliveries.next()).await
     {
         let delivery = delivery?;
-        consumed.push(
-            String::from_utf8_lossy(&delivery.data)
-                .parse()
-                .expect("only the ledger publishes here"),
-        );
+        let body = String::from_utf8_lossy(&delivery.data);
+        let first_word = body.split(' ').next().unwrap_or_default();
+        let number = first_word.parse().expect("only the ledger publishes here");
+
         channel.basic_ack(delivery.delivery_tag, BasicAckOptions::default()).await?;
+        awaited.remove(&number);
+        received.push((number, delivery.data));
     }
-    Ok(consumed)
+    Ok(received)
 }

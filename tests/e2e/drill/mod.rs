@@ -1,7 +1,7 @@
 //! The drill: one piece of code that runs every row of a table of faults.
 //!
-//! 1. Clients publish numbered messages with confirms to classic queues, a quorum queue and a
-//!    stream, and keep a ledger.
+//! 1. Clients publish numbered messages with confirms to classic queues, a quorum queue, a
+//!    stream and a delay queue, and keep a ledger.
 //! 2. The row causes its fault.
 //! 3. `doctor` names the cause first, and `status` and `recover` give the same verdict.
 //! 4. The fix that `doctor` prints is executed as printed, at most three times.

@@ -1,10 +1,10 @@
 //! A release with clients, and the steps of the drill.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::advice::Advised;
 use super::faults::Fault;
-use super::ledger::{Ledger, Loss};
+use super::ledger::{DUE, Ledger, Loss};
 use crate::harness::amqp::Broker;
 use crate::harness::findings::{DOCTOR, problems, until_first};
 use crate::harness::nodes::SilentNode;
@@ -32,7 +32,9 @@ pub(super) struct Release {
 
 impl Release {
     pub(super) fn install(setup: Setup, name: &str) -> Self {
-        let world = setup.world(name);
+        let mut world = setup.world(name);
+        // Delayed messages pile up there until the audit, which is no finding of a row.
+        world.set_field("/doctor", json!({"ignoreQueues": [DUE]}));
         world.link_mqctl();
         world.install();
 

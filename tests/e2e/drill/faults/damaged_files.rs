@@ -196,7 +196,7 @@ fn overwrite_a_message(release: &mut Release) {
 fn cut_segment(release: &mut Release) {
     release.ledger.write_through("mq-0");
     eval(&release.world, "mq-0", "ra_log_wal:force_roll_over(ra_log_wal), timer:sleep(2000).");
-    damage(release, "truncate -s -100 rabbit@*/quorum/*/*/*.segment");
+    damage(release, "truncate -s -100 rabbit@*/quorum/*/2F_QUO*/*.segment");
 }
 
 fn destroy_store(release: &mut Release) {

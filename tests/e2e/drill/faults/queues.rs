@@ -49,7 +49,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            evidence: &["`quorum`, `stream`: 2 of 3 members online; broker lost: mq-2"],
+            evidence: &["`quorum`, `retry`, `stream`: 2 of 3 members online; broker lost: mq-2"],
             remedy: Some(remove_and_add_members),
             ..Fault::new(
                 "a broker is scaled away by hand, Khepri",
