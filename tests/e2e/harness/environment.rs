@@ -4,6 +4,8 @@
 //! - `MQCTL_E2E_HELM3`, `MQCTL_E2E_HELM4`: the two programs.
 //! - `MQCTL_E2E_IMAGE`: the repository of the images, by default `rabbitmq`.
 //! - `MQCTL_E2E_CHARTS`: a folder with the public charts, which then replace their look-alikes.
+//! - `MQCTL_E2E_SHARD`: `K/N`, to run only that part of the suite. `tests/run` adds its own steps in
+//!   `MQCTL_E2E_STEPS`, one on each line, so that they are balanced together with the tests.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -104,6 +106,22 @@ pub(crate) fn has_helmfile() -> bool {
 /// clusters.
 pub(crate) fn ip_family() -> Option<String> {
     std::env::var("MQCTL_E2E_IP_FAMILY").ok()
+}
+
+/// Returns the number of this shard, counted from 1, and the number of all shards.
+pub(super) fn shard() -> Option<(usize, usize)> {
+    let text = std::env::var("MQCTL_E2E_SHARD").ok().filter(|text| !text.is_empty())?;
+    let shard = text
+        .split_once('/')
+        .and_then(|(number, count)| Some((number.parse().ok()?, count.parse().ok()?)))
+        .filter(|(number, count)| (1..=*count).contains(number));
+    Some(
+        shard.unwrap_or_else(|| panic!("MQCTL_E2E_SHARD={text}: expected K/N, with K from 1 to N")),
+    )
+}
+
+pub(super) fn steps() -> Vec<String> {
+    std::env::var("MQCTL_E2E_STEPS").unwrap_or_default().lines().map(str::to_owned).collect()
 }
 
 /// Checks everything that the suite needs before the first test.

@@ -14,7 +14,7 @@ const SMALL: [(&str, &str); 2] = [
 const LOOK_ALIKES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/charts");
 
 /// The family of a chart.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Family {
     Stable,
     Bitnami,

@@ -18,6 +18,8 @@ pub(crate) mod processes;
 pub(crate) mod runner;
 pub(crate) mod running;
 pub(crate) mod setup;
+mod shards;
 pub(crate) mod terminal;
+mod times;
 pub(crate) mod watch;
 pub(crate) mod world;

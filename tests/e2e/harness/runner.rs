@@ -1,15 +1,22 @@
 //! Hands the tests to `libtest-mimic`, in an order that keeps all cores busy.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::sync::{PoisonError, RwLock};
 use std::time::Instant;
 
 use libtest_mimic::{Arguments, Completion, Trial};
 
-use super::{environment, namespace};
+use super::shards::{self, Job};
+use super::{environment, namespace, times};
 
 /// A test waits for pods much of its time, so two cores serve this many at once.
 const THREADS: usize = 4;
+
+/// The seconds that a shard allows for a step, a core test and a long test without a recorded time.
+const USUAL_STEP: u64 = 120;
+const USUAL_TEST: u64 = 120;
+const USUAL_LONG_TEST: u64 = 300;
 
 /// All running tests share this lock, except for one that runs alone.
 static CLUSTER: RwLock<()> = RwLock::new(());
@@ -19,6 +26,8 @@ pub(crate) struct Test {
     name: String,
     is_long: bool,
     runs_alone: bool,
+    /// Tests with the same setup run in the same shard.
+    setup: Option<String>,
     /// What this cluster lacks for the test.
     lacks: Option<String>,
     body: Box<dyn FnOnce() + Send>,
@@ -30,6 +39,7 @@ impl Test {
             name: name.into(),
             is_long: false,
             runs_alone: false,
+            setup: None,
             lacks: None,
             body: Box::new(body),
         }
@@ -43,6 +53,10 @@ impl Test {
     /// Runs no other test meanwhile, because this one measures times or changes the whole cluster.
     pub(crate) fn alone(self) -> Self {
         Self { runs_alone: true, ..self }
+    }
+
+    pub(super) fn with_setup(self, setup: String) -> Self {
+        Self { setup: Some(setup), ..self }
     }
 
     /// Reports the test as ignored, with what it needs, unless the cluster has that.
@@ -61,8 +75,12 @@ impl Test {
         self.needs(&format!("RabbitMQ {version}"), environment::has_version(version))
     }
 
+    fn full_name(&self, subject: &str) -> String {
+        format!("{subject}::{}", self.name)
+    }
+
     fn into_trial(self, subject: &str) -> Trial {
-        let name = format!("{subject}::{}", self.name);
+        let name = self.full_name(subject);
         let is_long = self.is_long;
 
         let trial = Trial::ignorable_test(name.clone(), move || {
@@ -77,6 +95,7 @@ impl Test {
             let begun = Instant::now();
             (self.body)();
             println!("{:>6} s {name}", begun.elapsed().as_secs());
+            times::record(&name, begun.elapsed());
             Ok(Completion::Completed)
         });
         trial.with_ignored_flag(is_long)
@@ -85,7 +104,20 @@ impl Test {
 
 /// Runs the tests that the command line selects. Each subject is a folder, and the first part of
 /// its tests' names.
-pub(crate) fn run(subjects: Vec<(&str, Vec<Test>)>) -> ExitCode {
+pub(crate) fn run(mut subjects: Vec<(&str, Vec<Test>)>) -> ExitCode {
+    if let Some(shard) = environment::shard() {
+        let names = names_in_shard(&subjects, shard);
+
+        // `tests/run` asks this before it begins, to learn which of its steps to run.
+        if std::env::args().any(|argument| argument == "--list-shard") {
+            println!("{}", Vec::from_iter(names).join("\n"));
+            return ExitCode::SUCCESS;
+        }
+        for (subject, tests) in &mut subjects {
+            tests.retain(|test| names.contains(&test.full_name(subject)));
+        }
+    }
+
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);
     if arguments.list {
@@ -96,6 +128,32 @@ pub(crate) fn run(subjects: Vec<(&str, Vec<Test>)>) -> ExitCode {
     let conclusion = libtest_mimic::run(&arguments, interleave(subjects));
     namespace::until_all_are_gone();
     conclusion.exit_code()
+}
+
+/// Returns the names of the tests in shard `number` of `count`, and its steps as `step::NAME`.
+fn names_in_shard(
+    subjects: &[(&str, Vec<Test>)],
+    (number, count): (usize, usize),
+) -> BTreeSet<String> {
+    let known = times::known();
+    let seconds = |name: &str, usual: u64| known.get(name).copied().unwrap_or(usual).max(1);
+
+    let mut jobs = Vec::new();
+    for step in environment::steps() {
+        let name = format!("step::{step}");
+        jobs.push(Job { cost: seconds(&name, USUAL_STEP), setup: None, name });
+    }
+
+    for (subject, tests) in subjects {
+        for test in tests {
+            let name = test.full_name(subject);
+            let took = seconds(&name, if test.is_long { USUAL_LONG_TEST } else { USUAL_TEST });
+            let cost = if test.runs_alone { took } else { took.div_ceil(THREADS as u64) };
+            jobs.push(Job { name, setup: test.setup.clone(), cost });
+        }
+    }
+
+    shards::split(jobs, count).swap_remove(number - 1).into_iter().collect()
 }
 
 /// Spreads the tests of each subject evenly over the run, so that those which share a release

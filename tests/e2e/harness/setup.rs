@@ -6,7 +6,7 @@ use super::operator;
 use super::runner::Test;
 use super::world::World;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Chart {
     Builtin,
     BuiltinWithFullNames,
@@ -15,7 +15,7 @@ enum Chart {
 }
 
 /// Chart, version of Helm, image tag and number of brokers.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Setup {
     chart: Chart,
     helm: Helm,
@@ -65,9 +65,9 @@ impl Setup {
         self.if_possible(Test::new(name, move || body(&mut self.world(&title))))
     }
 
-    /// Leaves the test out if the cluster cannot run this chart.
+    /// Gives the test this setup, and leaves it out if the cluster cannot run the chart.
     pub(crate) fn if_possible(self, test: Test) -> Test {
-        test.needs(
+        test.with_setup(format!("{self:?}")).needs(
             "the image of the operator",
             self.chart != Chart::Operator || operator::is_available(),
         )

@@ -3,3 +3,4 @@
 pub mod conventions;
 mod layers;
 mod patterns;
+mod shards;
