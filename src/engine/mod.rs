@@ -16,6 +16,7 @@ use crate::text::Text;
 use crate::ui::page::Page;
 
 pub use crate::release::health::ExpectedHealth;
+pub(crate) use comparison::Loss;
 pub(crate) use guard::Guard;
 pub use lease::{AdditionalLease, LeaseRequest};
 pub use local::LocalChange;
@@ -23,6 +24,7 @@ pub use notes::{Overview, PlanNotes};
 pub(crate) use step::{Action, StepId, Task};
 pub use step::{Condition, Impact, Step};
 
+mod comparison;
 mod consent;
 pub(crate) mod create_secret;
 mod dead_letters;

@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Plan;
+use super::comparison::Comparison;
 use crate::error;
 use crate::error::exit_code::ExitCode;
 use crate::text::Text;
@@ -20,6 +21,8 @@ pub(crate) struct ExecutionReport {
     /// The title of the step that failed, and why.
     pub(crate) failed: Option<(String, anyhow::Error)>,
     pub(super) findings: Vec<Box<dyn Finding>>,
+    /// The data after the plan, compared with the data before it.
+    pub(super) comparison: Option<Comparison>,
 }
 
 #[derive(Serialize)]
@@ -74,11 +77,17 @@ impl ExecutionReport {
     }
 
     pub(super) fn has_losses(&self) -> bool {
-        self.findings.iter().any(|finding| finding.has_losses())
+        self.has_unannounced_losses() || self.findings.iter().any(|finding| finding.has_losses())
+    }
+
+    fn has_unannounced_losses(&self) -> bool {
+        self.comparison.as_ref().is_some_and(Comparison::has_losses)
     }
 
     pub(crate) fn outcome(&self) -> ExitCode {
         match &self.failed {
+            // Other exit codes invite a second run, which would no longer notice the loss.
+            Some(_) if self.has_unannounced_losses() => ExitCode::PartialFailure,
             Some((_, error)) => error::kind_of(error).exit_code(),
             None if self.has_losses() => ExitCode::PartialFailure,
             None => ExitCode::Success,
@@ -102,6 +111,9 @@ impl ExecutionReport {
             "failed": failed,
             "notReached": self.not_reached,
         });
+        if let Some(comparison) = &self.comparison {
+            report["comparison"] = comparison.to_json();
+        }
         for (key, value) in self.findings.iter().filter_map(|finding| finding.to_json()) {
             report[key] = value;
         }

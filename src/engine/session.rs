@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use anyhow::Result;
 
+use super::comparison::NotedData;
 use super::consent::{Consent, require_consent};
 use super::execution::Execution;
 use super::lease::{self, ReleaseLease};
@@ -189,6 +190,9 @@ impl Context {
         let operation = plan.operation.as_ref().or(operation);
         let lock = ReleaseLease::new(self, plan, operation);
         lock.acquire()?;
+
+        // This can take a while, so it comes before the last check of the state.
+        let noted = lock.with_renewal(|| NotedData::read(self, plan));
         outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
 
         let is_animated = self.interactivity == Interactivity::Interactive && !self.globals.quiet;
@@ -202,7 +206,10 @@ impl Context {
             report: ExecutionReport::default(),
             done_message: None,
         };
-        let report = lock.with_renewal(|| run::execute(run));
+        let report = lock.with_renewal(|| match &noted {
+            Some(noted) => noted.compare_after(&progress, || run::execute(run)),
+            None => run::execute(run),
+        });
 
         lock.release(&report);
         if report.failed.is_none() {
@@ -258,7 +265,8 @@ impl Context {
         self.print_problems(plan, report)
     }
 
-    /// Prints the warnings of the findings, and the error of the step that has failed.
+    /// Prints the warnings of the findings, the error of the step that has failed, and the data that
+    /// is missing.
     fn print_problems(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {
         for finding in &report.findings {
             for warning in finding.warnings() {
@@ -274,6 +282,13 @@ impl Context {
             output::print_error(&self.advise(error).context(format!("{}: {step}", plan.command)));
             if !report.not_reached.is_empty() {
                 output::print_status(format!("steps not run: {}", report.not_reached.join(", ")));
+            }
+        }
+
+        if let Some(comparison) = report.comparison {
+            comparison.warnings().into_iter().for_each(output::print_warning);
+            if let Some(failure) = comparison.failure(plan.profile_name()) {
+                output::print_error(&failure.into());
             }
         }
         outcome

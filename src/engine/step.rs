@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 use strum::IntoStaticStr;
 
+use super::comparison::Loss;
 use super::execution::Execution;
 use super::guard::Guard;
 use super::local::LocalChange;
@@ -35,6 +36,8 @@ pub struct Step {
     pub(crate) warnings: Vec<Text>,
     /// Checks that must pass before the plan is shown.
     pub(crate) guards: Vec<Arc<dyn Guard>>,
+    /// The data that the text of the step gives up. Any other loss fails the command.
+    pub(crate) losses: Vec<Loss>,
     /// The Helm hooks that the step runs.
     pub hooks: Vec<Hook>,
     /// The differences that are printed below all steps, also in a pipeline.
@@ -55,6 +58,7 @@ impl Step {
             effects: Vec::new(),
             warnings: Vec::new(),
             guards: Vec::new(),
+            losses: Vec::new(),
             hooks: Vec::new(),
             diff: None,
         }
@@ -119,6 +123,12 @@ impl Step {
 
     pub(crate) fn effects(mut self, effects: Vec<String>) -> Self {
         self.effects = effects;
+        self
+    }
+
+    /// Tells the comparison at the end of the plan which losses the text of this step announces.
+    pub(crate) fn loses(mut self, losses: impl IntoIterator<Item = Loss>) -> Self {
+        self.losses.extend(losses);
         self
     }
 

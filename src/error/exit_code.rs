@@ -67,7 +67,7 @@ impl ExitCode {
             Self::ChangesFound => {
                 "difference or warning, with `--detailed-exitcode` or from `diff`"
             }
-            Self::PartialFailure => "partly done",
+            Self::PartialFailure => "partly done, or data is missing",
             Self::ErrorsFound => "unhealthy, as `doctor` found",
             Self::Usage => "usage error or missing confirmation",
             Self::InvalidProfile => "invalid profile or secrets file",

@@ -105,6 +105,11 @@ pub fn list_all(target: &Target, kind: &str) -> CommandSpec {
     call(target, &["get", kind, "--output", "json"])
 }
 
+/// Lists objects in a single request. `objects` has their kind, and perhaps a selector.
+pub(crate) fn list_at_once(target: &Target, objects: &[&str]) -> CommandSpec {
+    call(target, &[&["get"], objects, &["--chunk-size=0", "--output", "json"]].concat())
+}
+
 /// Reads the Secrets of the namespace, except for Helm's records, which are large.
 pub fn list_secrets(target: &Target) -> CommandSpec {
     let without_records = "type!=helm.sh/release.v1";

@@ -6,15 +6,15 @@ use anyhow::Result;
 use serde_json::json;
 
 use crate::context::Context;
-use crate::profile::Release;
-use crate::release::references::{self, Planned};
-use crate::engine::{Guard, Impact, Step};
+use crate::engine::{Guard, Impact, Loss, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::target::Target;
+use crate::profile::Release;
 use crate::release::lint::{self, LintWarning};
 use crate::release::live::Live;
+use crate::release::references::{self, Planned};
 use crate::release::refusals::refusal;
 use crate::text::Text;
 
@@ -71,7 +71,7 @@ pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
         step.effects.push(effect);
     }
     step.impact = Impact::Destructive;
-    step
+    step.loses([Loss::Everything])
 }
 
 /// The reason why the data of a broker doesn't outlive its pod.

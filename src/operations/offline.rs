@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::guards::{self, ReferenceGuard};
 use super::kubectl::{self, Grace};
 use super::majorities::{self, MajorityGuard, SmallQueues};
-use super::guards::{self, ReferenceGuard};
 use super::statefulset;
 use crate::engine::{Action, Condition, Step};
 use crate::error::Failure;

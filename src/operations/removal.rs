@@ -3,7 +3,7 @@
 use super::guards::{self, WHEN_DELETED};
 use super::kubectl::{self, Grace};
 use super::{roll, statefulset};
-use crate::engine::{Action, Step};
+use crate::engine::{Action, Loss, Step};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::annotations::BOOTED_TAG;
@@ -79,7 +79,8 @@ fn delete_brokers(live: &Live) -> Option<Step> {
     let others: Vec<String> = existing.filter(|pod| !pods.contains(pod)).cloned().collect();
     pods.extend(others);
 
-    let step = Step::destroys("delete the brokers", "all at once; disconnects all clients");
+    let step = Step::destroys("delete the brokers", "all at once; disconnects all clients")
+        .loses([Loss::Everything]);
     let step =
         statefulset::remove(live, step).run(kubectl::delete_pods(target, &pods, Grace::Short));
     Some(step.done("brokers deleted"))
@@ -100,6 +101,7 @@ fn delete_volumes(live: &Live) -> Option<Step> {
 
     let title = format!("{} ({})", count(claims.len(), "volume"), total_size(claims));
     let step = Step::destroys(&title, "with all messages, queues, users and definitions")
+        .loses([Loss::Everything])
         .run(delete(live.target(), &objects))
         .done(format!("{title} deleted"));
     Some(step)

@@ -44,6 +44,10 @@ pub enum Function {
     ListDeadLetterRisks,
     #[strum(serialize = "mqctl_traffic:sample")]
     SampleTraffic,
+    #[strum(serialize = "mqctl_contents:read")]
+    ReadContents,
+    #[strum(serialize = "mqctl_activity:sample")]
+    SampleActivity,
     #[strum(serialize = "mqctl_connections:close")]
     CloseConnections,
 

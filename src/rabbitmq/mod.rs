@@ -19,6 +19,7 @@ pub use login::{change_password, not_tested, read_secrets};
 pub mod alarm;
 pub mod broker;
 pub(crate) mod connections;
+pub(crate) mod contents;
 pub mod dead_letters;
 pub mod definitions;
 pub mod inventory;

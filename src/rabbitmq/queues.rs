@@ -118,6 +118,10 @@ impl Queue {
         [self.vhost.clone(), self.name.clone()]
     }
 
+    pub fn id(&self) -> QueueName {
+        QueueName { vhost: self.vhost.clone(), name: self.name.clone() }
+    }
+
     pub fn is_stream(&self) -> bool {
         self.kind == QueueType::Stream
     }

@@ -55,6 +55,9 @@ impl Progress {
     /// Shows a spinner until the step is finished.
     pub(crate) fn start_step(&self, title: &str) {
         let Some(bars) = &self.bars else { return };
+        // A step that has failed leaves its spinner behind.
+        self.clear_spinner();
+
         let spinner = bars.add(ProgressBar::new_spinner().with_message(one_line(title)));
         spinner.enable_steady_tick(Duration::from_millis(120));
         if let Ok(mut slot) = self.spinner.lock() {

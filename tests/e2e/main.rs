@@ -23,6 +23,7 @@ mod broker;
 #[path = "../canaries.rs"]
 mod canaries;
 mod chart;
+mod comparison;
 mod credentials;
 mod definitions;
 mod diagnosis;
@@ -53,6 +54,7 @@ fn main() -> std::process::ExitCode {
         ("discovery", discovery::tests()),
         ("upgrade", upgrade::tests()),
         ("lifecycle", lifecycle::tests()),
+        ("comparison", comparison::tests()),
         ("chart", chart::tests()),
         ("operator", operator::tests()),
         ("credentials", credentials::tests()),

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::cluster::Cluster;
+use crate::kubectl::pods_of;
 use crate::{Call, Reply};
 
 pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
@@ -43,8 +44,9 @@ fn call_function(
     Some(Ok(match function {
         "mqctl_status:read" => return Some(status(cluster, pod, input)),
         "mqctl_queues:list" => queues(cluster, input["withCounts"] == true),
-        "mqctl_clients:list" | "mqctl_repair:repair" => json!([]),
         "mqctl_dead_letters:at_risk" => json!({"total": 0, "queues": []}),
+        "mqctl_contents:read" => contents(cluster, release),
+        "mqctl_activity:sample" | "mqctl_clients:list" | "mqctl_repair:repair" => json!([]),
         "mqctl_move:move" => json!({"moved": input["limit"]}),
         "mqctl_users:write" => json!({"problem": null}),
         "mqctl_backup:count" | "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),
@@ -175,6 +177,22 @@ fn queues(cluster: &Cluster, with_counts: bool) -> Value {
     };
     let queues: Vec<Value> = (1..=37).filter(|_| with_counts).map(queue).collect();
     json!({"brokers": brokers, "running": brokers, "silent": [], "stoppedVhosts": [], "queues": queues})
+}
+
+/// The same 37 queues, for the comparison before and after a change.
+fn contents(cluster: &Cluster, release: &str) -> Value {
+    let pods = pods_of(cluster, "cluster", release);
+    let brokers: Vec<String> =
+        pods.iter().map(|(_, file)| file.replacen("pod.", "rabbit@", 1)).collect();
+
+    let names: Vec<String> = (1..=37).map(|number| format!("q{number}")).collect();
+    let mut counts = vec![[0, 0]; names.len()];
+    counts[0] = [1204, 0];
+    let group = json!({
+        "vhost": "/", "type": "classic", "broker": format!("rabbit@{release}-0"),
+        "names": names, "counts": counts,
+    });
+    json!({"brokers": brokers, "vhosts": ["/"], "groups": [group], "activity": []})
 }
 
 /// The new release of a migration exports what it has imported.

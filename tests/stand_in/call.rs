@@ -18,6 +18,8 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_backup:describe",
     "mqctl_backup:count",
     "mqctl_status:read",
+    "mqctl_contents:read",
+    "mqctl_activity:sample",
     "mqctl_queues:list",
     "mqctl_clients:list",
     "mqctl_dead_letters:at_risk",
@@ -123,6 +125,12 @@ impl Call {
     /// Whether this is the script that reads a broker's files.
     pub fn is_probe(&self) -> bool {
         self.stdin.starts_with("pod=")
+    }
+
+    /// Whether the call belongs to the comparison of the data before and after a change.
+    pub fn is_comparison(&self) -> bool {
+        matches!(self.function(), Some("mqctl_contents:read" | "mqctl_activity:sample"))
+            || self.has("--chunk-size=0")
     }
 
     pub fn is_access_review(&self) -> bool {

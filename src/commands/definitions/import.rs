@@ -6,7 +6,7 @@ use super::tasks::{CompareDefinitions, ImportDefinitions, VerifyDefinitions};
 use crate::commands::deploy::planner::note_boot;
 use crate::commands::deploy::release_change::ReleaseChange;
 use crate::commands::deploy::steps::upgrade;
-use crate::engine::{Action, Impact, Plan, Step, StepId};
+use crate::engine::{Action, Impact, Loss, Plan, Step, StepId};
 use crate::error::Failure;
 use crate::kube::target::Target;
 use crate::profile::Release;
@@ -65,6 +65,7 @@ impl Import {
             .id(STEP)
             .notes(differences.chain(self.left_out.lines()))
             .effects(self.access.clone())
+            .loses(self.diff.iter().any(DefinitionsDiff::adds_limits).then_some(Loss::AnyQueue))
             .action(action(target, pod, &self.definitions))
     }
 }

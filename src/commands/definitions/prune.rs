@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use super::tasks::VerifyDeleted;
 use super::{backup, import};
 use crate::commands::deploy::steps::upgrade;
-use crate::engine::{Impact, Plan, Step};
+use crate::engine::{Impact, Loss, Plan, Step};
 use crate::kube::target::Target;
 use crate::profile::definitions::changes::Change;
 use crate::profile::definitions::content::summarize;
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::{self, Identity};
-use crate::rabbitmq::queues::{ClusterQueues, Queue};
+use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueName};
 use crate::system::units::count;
 use crate::text::Text;
 use crate::ui::page::Page;
@@ -134,10 +134,21 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
 
     let impact = if in_use.is_empty() { Impact::Modifying } else { Impact::Destructive };
     let step = Step::new(impact, "delete definitions", detail.join("; "))
+        .loses(entries.iter().filter_map(announced_loss))
         .run(definitions::delete(target, pod, entries, &in_use))
         .action(VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() })
         .done(format!("deleted {summary}"));
     Step { diff: Some(Page::from_diff(&lines.join("\n"))), ..step }
+}
+
+fn announced_loss(entry: &Identity) -> Option<Loss> {
+    match (entry.kind, entry.names.as_slice()) {
+        ("vhosts", [vhost]) => Some(Loss::Vhost(vhost.clone())),
+        ("queues", [vhost, name]) => {
+            Some(Loss::Queue(QueueName { vhost: vhost.clone(), name: name.clone() }))
+        }
+        _ => None,
+    }
 }
 
 /// What is lost with each queue that is deleted, by virtual host and name.

@@ -12,7 +12,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
 use crate::engine::report::Finding;
-use crate::engine::{Plan, Step, Task, lease};
+use crate::engine::{Loss, Plan, Step, Task, lease};
 use crate::error::exit_code::ExitCode;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -65,6 +65,7 @@ fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {
     let call = Function::PurgeQueue.with(json!({"queue": name})).within(Duration::from_secs(300));
     let step = Step::destroys("purge the queue", "")
         .effects(effects)
+        .loses([Loss::MessagesOf(name.clone())])
         .action(Purge(call.op(&release.target, pod)))
         .done("queue purged");
     let steps = if depth.ready == 0 { Vec::new() } else { vec![step] };

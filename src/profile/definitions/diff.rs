@@ -156,6 +156,11 @@ impl DefinitionsDiff {
         }
     }
 
+    /// Returns whether a policy of the file may delete messages or queues.
+    pub(crate) fn adds_limits(&self) -> bool {
+        !self.limits.is_empty()
+    }
+
     /// Returns the reasons for `harm`.
     pub(crate) fn harm_warnings(&self) -> Vec<String> {
         [&self.limits[..], &self.cut_off].concat()

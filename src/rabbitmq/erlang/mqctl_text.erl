@@ -1,7 +1,7 @@
 %% Carries names through JSON without a change. Clients choose the names of queues, and these can be any bytes.
 -module(mqctl_text).
 
--export([from_bytes/1, to_bytes/1, escape_json/1]).
+-export([from_bytes/1, all_from_bytes/1, to_bytes/1, escape_json/1]).
 
 
 %% Returns UTF-8. In a name that is not UTF-8, each byte beyond ASCII becomes a private character from U+10FE80 on. So
@@ -9,14 +9,27 @@
 %% because it would end the name in a printed command, which would then act on another queue.
 -spec from_bytes(binary()) -> binary().
 from_bytes(Bytes) ->
-    case unicode:characters_to_binary(Bytes) =:= Bytes andalso binary:match(Bytes, [<<0>>, <<16#F4, 16#8F>>]) =:= nomatch of
+    case is_plain(Bytes) of
         true -> Bytes;
         false -> << <<(character_of(Byte))/utf8>> || <<Byte>> <= Bytes >>
     end.
 
 
+is_plain(Bytes) ->
+    unicode:characters_to_binary(Bytes) =:= Bytes andalso binary:match(Bytes, [<<0>>, <<16#F4, 16#8F>>]) =:= nomatch.
+
+
 character_of(Byte) when Byte > 0, Byte < 128 -> Byte;
 character_of(Byte) -> 16#10FE00 + Byte.
+
+
+%% `from_bytes` for many names. They rarely need a change, and one check of all is much faster than a call for each.
+-spec all_from_bytes([binary()]) -> [binary()].
+all_from_bytes(Names) ->
+    case is_plain(iolist_to_binary(lists:join(" ", Names))) of
+        true -> Names;
+        false -> [ from_bytes(Name) || Name <- Names ]
+    end.
 
 
 %% Undoes `from_bytes`.

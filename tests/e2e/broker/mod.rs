@@ -199,6 +199,14 @@ fn queues(caller: &Caller<'_>) {
     assert_eq!(listed, expected.map(|(name, kind)| json!([name, kind, node, true])));
     assert_eq!(cluster["queues"][1]["counts"], json!({"ready": 5, "unacked": 0, "consumers": 0}));
 
+    let contents = caller.call(Function::ReadContents, json!({}));
+    let groups = contents["groups"].as_array().unwrap().iter();
+    let counts: Vec<Value> = groups.map(|group| json!([group["names"], group["counts"]])).collect();
+    let expected = [("Grüße 中", 2), ("quorum", 5), ("stream", 3)];
+    assert_eq!(counts, expected.map(|(name, messages)| json!([[name], [[messages, 0]]])));
+    let activity = caller.call(Function::SampleActivity, json!({}));
+    assert!(activity[0]["openedConnections"].as_u64() >= Some(3), "{activity}");
+
     let details = [
         "defined",
         "transient",

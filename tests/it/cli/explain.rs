@@ -74,7 +74,7 @@ fn lists_all_codes() {
     PROBE-KILL           a probe kills the broker before it has booted
     UPGRADE-LOCK         the lock file of an interrupted schema upgrade prevents each start
     DAMAGED-DATA         a broker cannot read a file on its volume
-    DATA-LOST            a broker has started without data that it could not read
+    DATA-LOST            data is missing after a change, or after the start of a broker
     DEPRECATED           the RabbitMQ version denies a feature that is in use
     CLIENT-REFUSED       a running broker closes connections or channels of clients
     NO-CONSUMER          a queue has many messages and no consumer

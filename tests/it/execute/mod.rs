@@ -2,6 +2,7 @@
 
 mod call_script;
 pub mod child_processes;
+mod comparison;
 pub mod killed;
 mod lock;
 mod outdated;

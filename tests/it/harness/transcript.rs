@@ -60,6 +60,12 @@ impl Transcript {
         shown
     }
 
+    /// Leaves out the line with which every change ends if no data is missing.
+    fn shown_stderr(&self) -> String {
+        let lines = self.stderr.split_inclusive('\n');
+        lines.filter(|line| !line.contains("s No unexpected loss: ")).collect()
+    }
+
     /// Returns the pods in which a command ran, each once.
     pub fn asked_pods(&self) -> Vec<&str> {
         let arguments =
@@ -87,7 +93,7 @@ impl Transcript {
     pub fn output(&self) -> String {
         let mut text = format!("$ {}   [exit {}]\n", self.line, self.code.unwrap());
         text.push_str(&self.stdout);
-        text.push_str(&self.stderr);
+        text.push_str(&self.shown_stderr());
         text
     }
 
@@ -102,7 +108,7 @@ impl fmt::Display for Transcript {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let code = self.code.map_or_else(|| "a signal".to_owned(), |code| format!("exit {code}"));
         writeln!(f, "$ {}   [{code}]", self.line)?;
-        for (name, text) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
+        for (name, text) in [("stdout", &self.stdout), ("stderr", &self.shown_stderr())] {
             text.lines().try_for_each(|line| writeln!(f, "{name} | {line}").map(drop))?;
         }
         for (number, call) in self.shown_calls().iter().enumerate() {

@@ -290,14 +290,16 @@ impl World {
         transcript
     }
 
-    /// Returns the commands since the last call.
+    /// Returns the commands since the last call. Those of the comparison are left out: they surround
+    /// every change, their number depends on its duration, and they have tests of their own.
     pub fn calls(&self) -> Vec<Call> {
         let folder = self.path("calls");
         let count = fs::read_dir(&folder).unwrap().count();
         let read = |number: usize| {
             serde_json::from_slice(&fs::read(folder.join(number.to_string())).unwrap()).unwrap()
         };
-        let calls = (1..=count).map(|number| self.normalize_call(read(number))).collect();
+        let calls = (1..=count).map(|number| self.normalize_call(read(number)));
+        let calls = calls.filter(|call| !call.is_comparison()).collect();
         fs::remove_dir_all(&folder).unwrap();
         fs::create_dir(&folder).unwrap();
         sort_reads(calls)

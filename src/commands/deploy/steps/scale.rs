@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::{distribution, upgrade};
 use crate::commands::deploy::release_change::ReleaseChange;
-use crate::engine::{Plan, Step, health};
+use crate::engine::{Loss, Plan, Step, health};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::operations::shutdown;
@@ -308,6 +308,7 @@ impl ScaleInput<'_> {
                 .map(|queue| Style::Removed.text(format!("- {}", self.with_messages(queue))));
             Step::destroys(title, format!("with {}", count(lost.len(), "classic queue")))
                 .notes(notes)
+                .loses(lost.iter().map(|queue| Loss::Queue(queue.id())))
         };
         Some(step.run(membership::leave(target, pod, peer, &lost)).done(format!("{pod} forgotten")))
     }

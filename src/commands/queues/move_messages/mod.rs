@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args, value_parser};
 use super::live_queue::{Candidates, LiveQueue};
 use super::selection::{QueueArgs, require_name};
 use crate::context::Context;
-use crate::engine::{Impact, Plan, Step, lease};
+use crate::engine::{Impact, Loss, Plan, Step, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Release;
@@ -120,6 +120,7 @@ fn step(profile: &str, source: &LiveQueue, target: Option<&LiveQueue>, total: u6
     };
     Ok(Step::new(impact, "move the messages", "each leaves once its target has confirmed it")
         .effects(effects)
+        .loses([Loss::MessagesOf(source.name.clone())])
         .action(task)
         .done("messages moved"))
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Recovery, RecoveryInput};
 use crate::chart::ChartRef;
 use crate::commands::recover::strategy::{self, Strategy};
-use crate::engine::{Impact, Step};
+use crate::engine::{Impact, Loss, Step};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
@@ -177,6 +177,7 @@ impl Recovery<'_> {
                 step.effects.push(format!(
                     "claim {claim} is deleted, with all that {pod} got as a cluster of its own"
                 ));
+                step = step.loses([Loss::Claim(claim.clone()), Loss::Broker(pod.clone())]);
                 step = step.run(recovery::delete_claim(self.target, claim));
             }
         }

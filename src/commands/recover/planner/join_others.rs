@@ -4,7 +4,7 @@
 use super::Recovery;
 use super::start_first::ForceBootMethod;
 use crate::commands::recover::strategy::{self, Strategy};
-use crate::engine::{Condition, Step};
+use crate::engine::{Condition, Loss, Step};
 use crate::kube::recovery;
 use crate::operations::statefulset;
 use crate::rabbitmq::membership::{self, Placement};
@@ -76,6 +76,7 @@ impl Recovery<'_> {
         let through = self.serving_pod();
         let broker = self.evidence.name_of(pod);
         Step::destroys(format!("forget {pod}"), "deletes its classic queues; then it can rejoin")
+            .loses([Loss::Broker(pod.to_owned())])
             .try_run(membership::forget(self.target, through, &broker))
             .repeat(membership::require_forgotten(self.target, through, &broker))
             .done(format!("{pod} forgotten"))
@@ -106,6 +107,7 @@ impl Recovery<'_> {
         let pod = self.first_pod();
         let detail = format!("to their member on {pod}, the only one with data");
         let queues = Step::destroys("shrink quorum queues", detail)
+            .loses([Loss::ReplicatedMessages])
             .try_run(membership::shrink_quorum_queues(self.target, pod))
             .done("quorum queues shrunk");
 

@@ -4,8 +4,8 @@
 use super::Recovery;
 use super::backup_data::COPY_SECONDS;
 use crate::commands::recover::evidence::damage::loss_of_repair;
-use crate::engine::Impact;
 use crate::engine::Step;
+use crate::engine::{Impact, Loss};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::recovery;
 use crate::operations::roll;
@@ -55,7 +55,8 @@ impl Recovery<'_> {
             let (step, script) = match loss {
                 Some(loss) => (
                     Step::new(Impact::Destructive, title, "copies the broker's folder first")
-                        .effects(vec![format!("the repair loses {loss}")]),
+                        .effects(vec![format!("the repair loses {loss}")])
+                        .loses([Loss::Broker(pod.to_owned())]),
                     recovery::copy_folder(base, &broker) + &repair,
                 ),
                 None if file == FileKind::FeatureFlags && self.names.pods.len() == 1 => (

@@ -6,7 +6,7 @@
 use super::backup_data::COPY_SECONDS;
 use super::{Recovery, RecoveryInput};
 use crate::commands::recover::queues::repair::RestoreMembers;
-use crate::engine::{Condition, Impact, Plan, Step};
+use crate::engine::{Condition, Impact, Loss, Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Kind;
@@ -128,6 +128,7 @@ impl Replacement<'_> {
         let broker = recovery.evidence.name_of(pod);
         Step::destroys(format!("forget {pod}"), format!("loses {}", count(lost.len(), "queue")))
             .effects(vec![effect])
+            .loses([Loss::Broker(pod.to_owned())])
             .repeat(membership::forget(recovery.target, recovery.earliest_pod(), &broker))
             .done(format!("{pod} forgotten"))
     }
@@ -154,7 +155,8 @@ impl Replacement<'_> {
         let name = &names.claims[self.recovery.ordinal(self.pod).unwrap_or_default()];
         let claim = state.claims.iter().find(|claim| claim.metadata.name == *name);
 
-        let mut step = Step::new(Impact::Destructive, format!("delete claim {name}"), "");
+        let mut step = Step::new(Impact::Destructive, format!("delete claim {name}"), "")
+            .loses([Loss::Claim(name.clone())]);
         if let Some(claim) = claim.filter(|claim| !claim.spec.volume_name.is_empty()) {
             let volume = &claim.spec.volume_name;
             step.detail = format!("volume {volume} is retained, if you may patch it");

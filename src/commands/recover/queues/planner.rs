@@ -11,7 +11,7 @@ use super::check::WaitForQueueLeaders;
 use super::repair::{RepairQueues, VerifyQueues};
 use crate::engine::ExpectedHealth;
 use crate::engine::health::VerifyHealth;
-use crate::engine::{Condition, Impact, Plan, Step};
+use crate::engine::{Condition, Impact, Loss, Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -20,7 +20,7 @@ use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queue_repair::Repair;
-use crate::rabbitmq::queues::{ClusterQueues, QueueState, QueueType};
+use crate::rabbitmq::queues::{ClusterQueues, QueueName, QueueState, QueueType};
 use crate::release::health::queue_faults::{self, Cause, QueueFault};
 use crate::release::state::ClusterState;
 use crate::system::units::named;
@@ -52,6 +52,17 @@ pub(super) struct Subjects {
 }
 
 impl Subjects {
+    fn announced_losses(&self, pod: &str) -> Vec<Loss> {
+        let loss = |key: &Value| {
+            if let Some(vhost) = key.as_str() {
+                return Some(Loss::VhostOnBroker { vhost: vhost.to_owned(), pod: pod.to_owned() });
+            }
+            let (vhost, name) = (key[0].as_str()?.to_owned(), key[1].as_str()?.to_owned());
+            Some(Loss::Queue(QueueName { vhost, name }))
+        };
+        self.keys.iter().filter_map(loss).collect()
+    }
+
     pub(super) fn command(
         &self,
         repair: Repair,
@@ -99,6 +110,9 @@ pub fn repair_queues(
         let pod = pod_of(broker);
         let op = subjects.command(repair, broker, &release.target, timeout);
         let mut step = describe_repair(repair, &pod).action(RepairQueues(op));
+        if repair.empties() || !subjects.losses.is_empty() {
+            step = step.loses(subjects.announced_losses(&pod));
+        }
         if repair.empties() {
             step.impact = Impact::Destructive;
             step = step.effects(vec![loss_of_emptying(repair, broker, &subjects, &faults)]);

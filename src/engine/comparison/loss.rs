@@ -1,0 +1,62 @@
+//! The losses that a plan announces.
+
+use crate::rabbitmq::contents::{Contents, DurableQueue};
+use crate::rabbitmq::queues::QueueName;
+
+/// Data that a step tells the user it may remove. The comparison reports anything else that goes
+/// missing, so a step announces no more than its text says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Loss {
+    /// All volumes, virtual hosts, queues and messages of the release.
+    Everything,
+    /// The volume claim with this name. The queues on it have to be announced separately.
+    Claim(String),
+    /// Whatever only the broker in this pod has: its classic queues, or everything it has if it
+    /// forms a cluster of its own.
+    Broker(String),
+    /// The classic queues of one virtual host on the broker in this pod.
+    VhostOnBroker { vhost: String, pod: String },
+    /// A virtual host with its queues.
+    Vhost(String),
+    /// Any queue with its messages.
+    AnyQueue,
+    /// A queue with its messages.
+    Queue(QueueName),
+    /// The messages of a queue, but not the queue itself.
+    MessagesOf(QueueName),
+    /// The messages of quorum queues and streams, but not the queues themselves.
+    ReplicatedMessages,
+}
+
+/// The losses of all steps of a plan.
+pub(super) struct Announced<'a>(pub(super) Vec<&'a Loss>);
+
+impl Announced<'_> {
+    pub(super) fn has(&self, loss: &Loss) -> bool {
+        self.0.contains(&loss)
+    }
+
+    /// Whether the plan gives up every broker of the cluster that has these contents.
+    pub(super) fn covers_cluster(&self, contents: &Contents) -> bool {
+        contents.pods.iter().all(|pod| self.has(&Loss::Broker(pod.clone())))
+    }
+
+    pub(super) fn covers_queue(&self, name: &QueueName, queue: &DurableQueue) -> bool {
+        let is_on = |pod: &String| queue.traits.only_pod().as_ref() == Some(pod);
+
+        self.0.iter().any(|loss| match loss {
+            Loss::Everything | Loss::AnyQueue => true,
+            Loss::Broker(pod) => is_on(pod),
+            Loss::VhostOnBroker { vhost, pod } => *vhost == name.vhost && is_on(pod),
+            Loss::Vhost(vhost) => *vhost == name.vhost,
+            Loss::Queue(announced) => announced == name,
+            Loss::Claim(_) | Loss::MessagesOf(_) | Loss::ReplicatedMessages => false,
+        })
+    }
+
+    pub(super) fn covers_messages(&self, name: &QueueName, queue: &DurableQueue) -> bool {
+        let is_replicated = queue.traits.only_pod().is_none();
+        self.has(&Loss::MessagesOf(name.clone()))
+            || (is_replicated && self.has(&Loss::ReplicatedMessages))
+    }
+}

@@ -1,0 +1,121 @@
+//! Notes the volumes, virtual hosts, durable queues and unconsumed messages of a release before a
+//! change, and checks them afterwards.
+//!
+//! This is the backstop for faults that no guard has foreseen. It is only useful if people trust
+//! it, so anything that ordinary traffic can explain is not a loss.
+
+use std::ops::ControlFlow::{Break, Continue};
+use std::sync::mpsc;
+use std::time::Duration;
+
+use super::report::ExecutionReport;
+use super::{Impact, Plan};
+use crate::context::Context;
+use crate::system::clock;
+use crate::ui::progress::Progress;
+use activity::Activity;
+use differences::Differences;
+use loss::Announced;
+use snapshot::{Brokers, Snapshot};
+
+pub(crate) use loss::Loss;
+pub(super) use outcome::Comparison;
+
+mod activity;
+mod differences;
+mod loss;
+mod outcome;
+mod snapshot;
+
+/// How long brokers that have just booted get to elect leaders and to catch up.
+const SETTLING: Duration = Duration::from_secs(20);
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The data of a release before a plan runs.
+pub(super) struct NotedData<'a> {
+    context: &'a Context,
+    plan: &'a Plan,
+    announced: Announced<'a>,
+    before: Snapshot,
+}
+
+impl<'a> NotedData<'a> {
+    /// Returns `None` if the plan cannot lose anything without having said so.
+    pub(super) fn read(context: &'a Context, plan: &'a Plan) -> Option<Self> {
+        // The harmless plans without a Lease work on local files or on mqctl's own objects.
+        let changes_release = plan.ops().next().is_some()
+            && (plan.lease_request().is_some() || plan.impact() == Impact::Destructive);
+        let announced = Announced(plan.steps.iter().flat_map(|step| &step.losses).collect());
+        if !changes_release || announced.has(&Loss::Everything) {
+            return None;
+        }
+
+        let before = Snapshot::take(context, plan, None);
+        let is_new = before.claims.as_ref().is_ok_and(Vec::is_empty)
+            && matches!(before.brokers, Brokers::Down);
+        (!is_new).then_some(Self { context, plan, announced, before })
+    }
+
+    /// Runs the steps and adds the comparison to their report, even if one of them has failed.
+    pub(super) fn compare_after(
+        &self,
+        progress: &Progress,
+        run_steps: impl FnOnce() -> ExecutionReport,
+    ) -> ExecutionReport {
+        let (mut report, activity) = self.watch(run_steps);
+        if self.context.interrupted() {
+            return report;
+        }
+
+        let began = self.context.now();
+        progress.start_step("Checking that no data is missing");
+        report.comparison = self.compare(activity, report.failed.is_none());
+
+        let intact = report.comparison.as_ref().filter(|comparison| !comparison.has_losses());
+        if let Some(summary) = intact.and_then(Comparison::summary) {
+            progress.finish_step(&summary, self.context.now().duration_since(began).as_secs_f64());
+        }
+        report
+    }
+
+    /// Records what clients do while the steps run.
+    fn watch(&self, run_steps: impl FnOnce() -> ExecutionReport) -> (ExecutionReport, Activity) {
+        let Some(before) = self.before.contents().filter(|before| !before.queues.is_empty()) else {
+            return (run_steps(), Activity::default());
+        };
+
+        let (context, target) = (self.context, &self.plan.target);
+        let mut activity = Activity::starting_at(&before.activity);
+        let report = std::thread::scope(|scope| {
+            // Dropping the sender ends the thread, even if a step panics.
+            let (_running, ended) = mpsc::channel::<()>();
+            let activity = &mut activity;
+            scope.spawn(move || activity.watch(context, target, before, &ended));
+            run_steps()
+        });
+        (report, activity)
+    }
+
+    /// Reads the release again until the result is final. Returns `None` if the user presses Ctrl-C
+    /// before there is one.
+    fn compare(&self, mut activity: Activity, has_succeeded: bool) -> Option<Comparison> {
+        let Self { context, plan, announced, before } = self;
+        let limit = SETTLING.min(context.timeout_or(plan.timeout));
+
+        let read_again = || {
+            let after = Snapshot::take(context, plan, Some(before));
+            context.stop_if_interrupted()?;
+            if let Some(contents) = after.contents() {
+                activity.add(&contents.activity);
+            }
+            let comparison =
+                Differences { before, after: &after, announced, activity: &activity }.find();
+
+            // A queue whose broker is down will not answer, however long mqctl waits.
+            let may_answer_soon = has_succeeded && after.is_ready && comparison.has_silent_queues();
+            let is_final = !comparison.may_be_lagging() && !may_answer_soon;
+            Ok(if is_final { Break(comparison) } else { Continue(comparison) })
+        };
+        clock::poll(limit, |_| PAUSE, || context.stop_if_interrupted(), read_again).ok()
+    }
+}

@@ -1,0 +1,204 @@
+//! The result of the comparison, in text and JSON.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::rabbitmq::queues::QueueName;
+use crate::system::units::{count, format_number, named};
+use crate::text::mqctl;
+use crate::text::printable::one_line;
+
+/// The error lists this many losses. The JSON report has all of them.
+const LISTED: usize = 20;
+
+#[derive(Default)]
+pub(crate) struct Comparison {
+    /// The number of volumes that were compared. `None` if they could not be read.
+    pub(super) volumes: Option<u64>,
+    pub(super) queues: Option<u64>,
+    /// The messages that nothing could have consumed, and that are still there.
+    pub(super) messages: u64,
+    pub(super) missing: Vec<Missing>,
+    /// The queues that are neither known to be intact nor known to have lost something.
+    doubts: BTreeMap<Doubt, Vec<QueueName>>,
+    /// One sentence for each read that has failed.
+    pub(super) unread: Vec<String>,
+    /// `before` or `after`, if no broker was running then.
+    pub(super) brokers_down: Option<&'static str>,
+}
+
+/// A loss that the plan did not announce.
+#[derive(Serialize)]
+#[serde(tag = "kind", rename_all = "camelCase")]
+pub(super) enum Missing {
+    Volume {
+        name: String,
+        fate: VolumeFate,
+    },
+    Vhost {
+        name: String,
+    },
+    Queue {
+        #[serde(flatten)]
+        queue: QueueName,
+        messages: Option<u64>,
+    },
+    Messages {
+        #[serde(flatten)]
+        queue: QueueName,
+        before: u64,
+        after: u64,
+    },
+}
+
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum VolumeFate {
+    Deleted,
+    Replaced,
+    Terminating,
+}
+
+/// Why the comparison of a queue is inconclusive.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Doubt {
+    SilentBefore,
+    SilentAfter,
+    #[serde(rename = "probablyDeletedByClient")]
+    DeletedByClient,
+    #[serde(rename = "possiblyConsumed")]
+    Consumed,
+    #[serde(rename = "possiblyExpired")]
+    Expired,
+}
+
+impl Comparison {
+    pub(super) fn doubt(&mut self, doubt: Doubt, queue: &QueueName) {
+        self.doubts.entry(doubt).or_default().push(queue.clone());
+    }
+
+    pub(crate) fn has_losses(&self) -> bool {
+        !self.missing.is_empty()
+    }
+
+    /// Whether a broker that has just booted could be the cause of a loss. It takes a moment to
+    /// load its definitions and to apply the logs of its queues.
+    pub(super) fn may_be_lagging(&self) -> bool {
+        let has_lost_volume =
+            self.missing.iter().any(|missing| matches!(missing, Missing::Volume { .. }));
+        self.has_losses() && !has_lost_volume
+    }
+
+    pub(super) fn has_silent_queues(&self) -> bool {
+        self.doubts.contains_key(&Doubt::SilentAfter)
+    }
+
+    /// The line for a comparison that has found no loss. `None` if there was nothing to compare.
+    pub(super) fn summary(&self) -> Option<String> {
+        let totals = [
+            (self.volumes.unwrap_or(0), "volume"),
+            (self.queues.unwrap_or(0), "durable queue"),
+            (self.messages, "message"),
+        ];
+        let present = totals.into_iter().filter(|&(number, _)| number > 0);
+        let parts: Vec<String> = present.map(|(number, noun)| count(number, noun)).collect();
+
+        let compared = match parts.split_last()? {
+            (only, []) => only.clone(),
+            (last, others) => format!("{} and {last}", others.join(", ")),
+        };
+        let limit = self.brokers_down.map_or_else(String::new, |when| {
+            format!(", but no queues (no broker was running {when} the change)")
+        });
+        Some(format!("No unexpected loss: checked {compared}{limit}"))
+    }
+
+    /// Says what could not be compared.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let doubts = self.doubts.iter().map(|(doubt, queues)| {
+            let names: Vec<String> = queues.iter().map(ToString::to_string).collect();
+            let queues = count(queues.len(), "queue");
+            let finding = match doubt {
+                Doubt::SilentBefore => {
+                    format!("could not count the messages of {queues} before the change")
+                }
+                Doubt::SilentAfter => {
+                    format!("could not count the messages of {queues} after the change")
+                }
+                Doubt::DeletedByClient => {
+                    format!("{queues} disappeared, probably deleted by a client")
+                }
+                Doubt::Consumed => {
+                    format!("{queues} shrank; a client may have consumed the messages")
+                }
+                Doubt::Expired => format!("{queues} shrank; the messages may have expired"),
+            };
+            format!("{finding}: {}", named(&names))
+        });
+        self.unread.iter().map(|line| one_line(line)).chain(doubts).collect()
+    }
+
+    /// The error that names the losses, if there are any.
+    pub(crate) fn failure(&self, profile: &str) -> Option<Failure> {
+        if !self.has_losses() {
+            return None;
+        }
+
+        let mut lines = vec!["data is missing that the plan did not announce".to_owned()];
+        lines.extend(self.missing.iter().take(LISTED).map(ToString::to_string));
+        if self.missing.len() > LISTED {
+            lines.push(format!("and {} more", format_number(self.missing.len() - LISTED)));
+        }
+
+        let failure = Failure::new(ErrorKind::PartialFailure, lines.join("\n  "))
+            .code(ErrorCode::DataLost)
+            .hint(mqctl!["doctor", profile].comment("looks for the cause"));
+        Some(failure)
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        let inconclusive = self.doubts.iter().flat_map(|(doubt, queues)| {
+            queues.iter().map(
+                move |queue| json!({"vhost": queue.vhost, "name": queue.name, "reason": doubt}),
+            )
+        });
+        json!({
+            "volumes": self.volumes,
+            "queues": self.queues,
+            "messages": self.messages,
+            "missing": self.missing,
+            "inconclusive": inconclusive.collect::<Vec<_>>(),
+            "warnings": self.warnings(),
+        })
+    }
+}
+
+impl Display for Missing {
+    fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Volume { name, fate } => {
+                let fate = match fate {
+                    VolumeFate::Deleted => "is gone",
+                    VolumeFate::Replaced => "was replaced by a new one",
+                    VolumeFate::Terminating => "is being deleted, and will go when its pod stops",
+                };
+                write!(formatter, "volume `{}` {fate}", one_line(name))
+            }
+            Self::Vhost { name } => write!(formatter, "virtual host `{}` is gone", one_line(name)),
+            Self::Queue { queue, messages: Some(messages @ 1..) } => {
+                write!(formatter, "queue {queue} is gone, with {}", count(*messages, "message"))
+            }
+            Self::Queue { queue, .. } => write!(formatter, "queue {queue} is gone"),
+            Self::Messages { queue, before, after } => {
+                let lost = format_number(before - after);
+                write!(formatter, "queue {queue} has lost {lost} of {}", count(*before, "message"))
+            }
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Reads the volumes of a release and the contents of its brokers. A read that fails never stops a
+//! plan: it only leaves less to compare.
+
+use serde::de::DeserializeOwned;
+
+use crate::context::Context;
+use crate::engine::Plan;
+use crate::kube::kubectl;
+use crate::kube::objects::pod::{Pod, Volume};
+use crate::kube::objects::{self, Kind};
+use crate::rabbitmq::broker;
+use crate::rabbitmq::contents::{self, Contents};
+use crate::release::state::VolumeClaim;
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::secret::SecretStore;
+
+/// The data of a release at one moment.
+pub(super) struct Snapshot {
+    /// The claims of the brokers, or why they could not be read.
+    pub(super) claims: Result<Vec<VolumeClaim>, String>,
+    pub(super) brokers: Brokers,
+    /// Whether there are broker pods, and all of them are ready.
+    pub(super) is_ready: bool,
+    /// Whether the brokers have nowhere to keep their data but in their pods.
+    is_ephemeral: bool,
+}
+
+pub(super) enum Brokers {
+    Answered(Contents),
+    /// No broker is running.
+    Down,
+    /// A broker appears to be running, but could not be asked for this reason.
+    Unreadable(String),
+}
+
+impl Snapshot {
+    /// `earlier` is the snapshot that this one will be compared with.
+    pub(super) fn take(context: &Context, plan: &Plan, earlier: Option<&Self>) -> Self {
+        let Plan { target, names, .. } = plan;
+
+        // The profile may name fewer brokers than the release has, so both kinds are listed.
+        let lists = [
+            kubectl::list_at_once(target, &["persistentvolumeclaims"]),
+            kubectl::list_at_once(target, &["pods", "--selector", &target.broker_selector]),
+        ];
+        let mut replies = context.tools.run_all(&lists, &SecretStore::default()).into_iter();
+        let mut next_reply = || replies.next().and_then(Result::ok);
+
+        let known: Vec<String> = earlier.map_or_else(
+            || names.claims.clone(),
+            |earlier| earlier.claims().iter().map(|claim| claim.metadata.name.clone()).collect(),
+        );
+        let mut claims: Result<Vec<VolumeClaim>, _> =
+            list_or_get(context, plan, next_reply(), Kind::PersistentVolumeClaim, &known);
+        let mut pods: Result<Vec<Pod>, _> =
+            list_or_get(context, plan, next_reply(), Kind::Pod, &names.pods);
+
+        if let Ok(pods) = &mut pods {
+            pods.retain(|pod| names.is_broker_pod(&pod.metadata.name));
+        }
+        if let Ok(claims) = &mut claims {
+            let volumes = || pods.iter().flatten().flat_map(|pod| &pod.spec.volumes);
+            claims.retain(|claim| {
+                let name = &claim.metadata.name;
+                known.contains(name)
+                    || names.is_broker_volume(name, names.claim_template())
+                    || volumes().any(|volume| volume.claim() == Some(name))
+            });
+        }
+
+        let was_ephemeral = earlier.is_some_and(|earlier| earlier.is_ephemeral);
+        let brokers = match &pods {
+            // No broker is needed to tell that the data has gone with the pods.
+            Ok(pods) if pods.is_empty() && was_ephemeral => Brokers::Answered(Contents::default()),
+            Ok(pods) => ask_brokers(context, plan, pods),
+            Err(reason) => Brokers::Unreadable(reason.clone()),
+        };
+
+        let pods = pods.unwrap_or_default();
+        let volumes: Vec<&Volume> = pods.iter().flat_map(|pod| &pod.spec.volumes).collect();
+        Self {
+            claims,
+            brokers,
+            is_ready: !pods.is_empty() && pods.iter().all(|pod| is_ready(plan, pod)),
+            is_ephemeral: !volumes.is_empty() && volumes.into_iter().all(Volume::is_temporary),
+        }
+    }
+
+    pub(super) fn claims(&self) -> &[VolumeClaim] {
+        self.claims.as_deref().unwrap_or_default()
+    }
+
+    pub(super) fn contents(&self) -> Option<&Contents> {
+        match &self.brokers {
+            Brokers::Answered(contents) => Some(contents),
+            Brokers::Down | Brokers::Unreadable(_) => None,
+        }
+    }
+}
+
+/// Returns the objects of the list. A user who may not list them may still get them by name.
+fn list_or_get<T: DeserializeOwned>(
+    context: &Context,
+    plan: &Plan,
+    list: Option<CommandOutput>,
+    kind: Kind,
+    names: &[String],
+) -> Result<Vec<T>, String> {
+    let reply = match list.filter(kubectl::is_whole_list) {
+        Some(list) => list,
+        None if names.is_empty() => return Ok(Vec::new()),
+        None => {
+            let names: Vec<_> = names.iter().map(|name| kind.named(name).to_string()).collect();
+            run(context, &kubectl::get(&plan.target, &names))?
+        }
+    };
+
+    if !reply.success() {
+        return Err(kubectl::from_output("kubectl get", &reply).message);
+    }
+    if !kubectl::is_whole(&reply) {
+        return Err("the output of `kubectl get` is incomplete".to_owned());
+    }
+    objects::read_all(&reply).map_err(|failure| failure.message)
+}
+
+/// Asks one broker after another until one speaks for the majority. A broker that has started with
+/// a blank volume may form a cluster of its own, and knows nothing about the data of the others.
+fn ask_brokers(context: &Context, plan: &Plan, pods: &[Pod]) -> Brokers {
+    let mut running: Vec<&Pod> = pods.iter().filter(|pod| is_running(plan, pod)).collect();
+    running.sort_by_key(|pod| !is_ready(plan, pod));
+
+    let mut largest: Option<Contents> = None;
+    let mut refusal = None;
+    for pod in &running {
+        let name = &pod.metadata.name;
+        if largest.as_ref().is_some_and(|largest| largest.pods.contains(name)) {
+            continue;
+        }
+
+        let answer = run(context, &contents::query(&plan.target, name));
+        match answer.and_then(|reply| broker::read::<Contents>(&reply)) {
+            Ok(contents) if 2 * contents.pods.len() > running.len() => {
+                return Brokers::Answered(contents);
+            }
+            Ok(contents) => {
+                let so_far = largest.take().filter(|other| other.pods.len() >= contents.pods.len());
+                largest = so_far.or(Some(contents));
+            }
+            Err(reason) if is_ready(plan, pod) => refusal = Some(format!("`{name}`: {reason}")),
+            // A broker that is still booting is expected not to answer.
+            Err(_) => {}
+        }
+    }
+
+    match (largest, refusal) {
+        (Some(contents), _) => Brokers::Answered(contents),
+        (None, Some(reason)) => Brokers::Unreadable(reason),
+        (None, None) => Brokers::Down,
+    }
+}
+
+fn run(context: &Context, call: &CommandSpec) -> Result<CommandOutput, String> {
+    context.tools.run(call, &SecretStore::default()).map_err(|error| format!("{error:#}"))
+}
+
+fn is_running(plan: &Plan, pod: &Pod) -> bool {
+    let container = pod.status.container(&plan.names.container);
+    pod.metadata.deletion_timestamp.is_none()
+        && container.is_some_and(|container| container.state.running.is_some())
+}
+
+fn is_ready(plan: &Plan, pod: &Pod) -> bool {
+    let container = pod.status.container(&plan.names.container);
+    is_running(plan, pod) && container.is_some_and(|container| container.ready)
+}

@@ -1,0 +1,154 @@
+//! What a cluster stores, and the counters that show what clients and expiry have removed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::broker::Function;
+use super::pod_of;
+use super::queues::{QueueName, QueueType};
+use crate::kube::target::Target;
+use crate::system::process::CommandSpec;
+
+/// The virtual hosts and durable queues of a cluster, as one of its brokers reports them.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(from = "Answer")]
+pub(crate) struct Contents {
+    /// The pods of the members that this broker is connected to, including its own.
+    pub(crate) pods: Vec<String>,
+    pub(crate) vhosts: Vec<String>,
+    pub(crate) queues: BTreeMap<QueueName, DurableQueue>,
+    pub(crate) activity: Vec<BrokerActivity>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct DurableQueue {
+    pub(crate) traits: QueueTraits,
+    /// The ready messages that survive a restart. For a stream, all messages ever written. `None`
+    /// if the queue did not answer.
+    pub(crate) messages: Option<u64>,
+    pub(crate) has_consumers: bool,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct QueueTraits {
+    #[serde(rename = "type")]
+    pub(crate) kind: QueueType,
+    broker: String,
+    /// RabbitMQ deletes the queue when it is no longer used.
+    #[serde(default)]
+    pub(crate) is_temporary: bool,
+    /// The queue has a message TTL or a length limit.
+    #[serde(default)]
+    pub(crate) drops_messages: bool,
+    #[serde(default)]
+    pub(crate) has_dead_letter_exchange: bool,
+}
+
+/// The counters of one broker since its boot.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct BrokerActivity {
+    /// Identifies the broker and its boot.
+    pub(crate) boot: u64,
+    pub(crate) open_connections: u64,
+    pub(crate) opened_connections: u64,
+    pub(crate) deleted_queues: u64,
+    /// All deliveries. `deliveries` has those for which RabbitMQ records the queue.
+    pub(crate) delivered: u64,
+    pub(crate) deliveries: ByQueue,
+    pub(crate) consumers: ByQueue,
+    pub(crate) expired: Vec<Expired>,
+}
+
+/// RabbitMQ counts expired messages only by the kind of their queue.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Expired {
+    #[serde(rename = "type")]
+    pub(crate) kind: QueueType,
+    pub(crate) dead_lettered: bool,
+    pub(crate) count: u64,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(from = "Columns")]
+pub(crate) struct ByQueue(pub(crate) BTreeMap<QueueName, u64>);
+
+/// Asks for the [`Contents`].
+pub(crate) fn query(target: &Target, pod: &str) -> CommandSpec {
+    Function::ReadContents.without_input().on(target, pod)
+}
+
+/// Asks for the [`BrokerActivity`] of every running broker.
+pub(crate) fn sample_activity(target: &Target, pod: &str) -> CommandSpec {
+    Function::SampleActivity.without_input().within(Duration::from_secs(8)).on(target, pod)
+}
+
+impl QueueTraits {
+    /// The pod of a classic queue. Other queues have replicas.
+    pub(crate) fn only_pod(&self) -> Option<String> {
+        (self.kind == QueueType::Classic).then(|| pod_of(&self.broker))
+    }
+}
+
+// The broker answers in groups and columns, which it can build much faster than one object for
+// each queue.
+
+#[derive(Deserialize)]
+struct Answer {
+    brokers: Vec<String>,
+    vhosts: Vec<String>,
+    groups: Vec<Group>,
+    activity: Vec<BrokerActivity>,
+}
+
+#[derive(Deserialize)]
+struct Group {
+    vhost: String,
+    #[serde(flatten)]
+    traits: QueueTraits,
+    names: Vec<String>,
+    /// Messages and consumers. The former is negative if transient messages are unacknowledged.
+    counts: Vec<Option<(i64, u64)>>,
+}
+
+#[derive(Deserialize)]
+struct Columns {
+    vhosts: Vec<String>,
+    names: Vec<String>,
+    counts: Vec<u64>,
+}
+
+impl From<Answer> for Contents {
+    fn from(answer: Answer) -> Self {
+        let mut queues = BTreeMap::new();
+        for Group { vhost, traits, names, counts } in answer.groups {
+            for (name, counts) in names.into_iter().zip(counts) {
+                let queue = DurableQueue {
+                    traits: traits.clone(),
+                    messages: counts.map(|(messages, _)| u64::try_from(messages).unwrap_or(0)),
+                    has_consumers: counts.is_some_and(|(_, consumers)| consumers > 0),
+                };
+                queues.insert(QueueName { vhost: vhost.clone(), name }, queue);
+            }
+        }
+
+        let pods = answer.brokers.iter().map(|broker| pod_of(broker)).collect();
+        Self { pods, vhosts: answer.vhosts, queues, activity: answer.activity }
+    }
+}
+
+impl From<Columns> for ByQueue {
+    fn from(Columns { vhosts, names, counts }: Columns) -> Self {
+        // A queue appears once for each of its channels or consumers.
+        let mut sums = BTreeMap::new();
+        for ((vhost, name), count) in vhosts.into_iter().zip(names).zip(counts) {
+            let sum: &mut u64 = sums.entry(QueueName { vhost, name }).or_default();
+            *sum = sum.saturating_add(count);
+        }
+        Self(sums)
+    }
+}

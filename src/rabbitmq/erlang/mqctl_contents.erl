@@ -1,0 +1,105 @@
+%% What a cluster stores: its virtual hosts, its durable queues and their messages. mqctl reads this before and after
+%% every change, so it has to be fast. The interpreter is slow, which is why the code works on whole lists with compiled
+%% functions, and why it describes queues in groups.
+-module(mqctl_contents).
+
+-export([read/1]).
+
+
+-spec read(map()) -> map().
+read(_Input) ->
+    rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
+    Queues = lists:filter(fun amqqueue:is_durable/1, mqctl_queues:shared()),
+
+    Brokers = [ Broker || Broker <- mqctl_versions:members(), lists:member(Broker, [node() | nodes()]) ],
+    Counts = lists:foldl(fun maps:merge/2, #{}, [ counts_on(Broker, Queues) || Broker <- Brokers ]),
+    #{
+      brokers => Brokers,
+      vhosts => mqctl_text:all_from_bytes(rabbit_vhost:list_names()),
+      groups => [ describe(Group, Counts) || {_Traits, Group} <- group_by(traits(Queues), Queues) ],
+      %% This comes last, so that it includes every delivery that has affected the counts.
+      activity => mqctl_activity:sample(#{})
+     }.
+
+
+%% Everything that `describe` says about a group as a whole follows from these.
+traits(Queues) ->
+    Column = fun(Function) -> lists:map(fun amqqueue:Function/1, Queues) end,
+    ArgumentNames = lists:map(fun proplists:get_keys/1, Column(get_arguments)),
+    lists:zip3(lists:zip3(Column(get_vhost), Column(get_type), Column(qnode)),
+               lists:zip(Column(get_policy), Column(get_operator_policy)),
+               lists:zip(Column(is_auto_delete), ArgumentNames)).
+
+
+group_by(Keys, Values) ->
+    sofs:to_external(sofs:relation_to_family(sofs:relation(lists:zip(Keys, Values)))).
+
+
+describe([First | _] = Queues, Counts) ->
+    Settings = mqctl_queues:settings(First),
+    HasAny = fun(Keys) -> maps:with(Keys, Settings) =/= #{} end,
+
+    Resources = lists:map(fun amqqueue:get_name/1, Queues),
+    Each = fun(Value) -> lists:duplicate(length(Queues), Value) end,
+    #{
+      vhost => mqctl_text:from_bytes(amqqueue:get_vhost(First)),
+      type => mqctl_queues:type(First),
+      broker => amqqueue:qnode(First),
+      isTemporary => amqqueue:is_auto_delete(First) orelse HasAny([<<"expires">>]),
+      dropsMessages => HasAny([<<"message-ttl">>, <<"max-length">>, <<"max-length-bytes">>]),
+      hasDeadLetterExchange => HasAny([<<"dead-letter-exchange">>]),
+      names => mqctl_text:all_from_bytes(lists:zipwith(fun erlang:element/2, Each(4), Resources)),
+      counts => lists:zipwith3(fun maps:get/3, Resources, Each(Counts), Each(null))
+     }.
+
+
+%% Returns `[Messages, Consumers]` for each queue that this broker leads and that answers. The queues are asked directly,
+%% because the statistics are up to five seconds old.
+counts_on(Broker, Queues) ->
+    Counters = [fun() -> classic_counts(Broker, Queues) end,
+                fun() -> quorum_counts(Broker, Queues) end,
+                fun() -> stream_counts(Broker) end],
+    maps:from_list(lists:append([ Counts || Counter <- Counters, Counts <- [mqctl_errors:or_null(Counter)], Counts =/= null ])).
+
+
+%% Only persistent messages count, because a restart drops the others.
+classic_counts(Broker, Queues) ->
+    Pids = lists:map(fun amqqueue:get_pid/1, Queues),
+    Local = match(Pids, {'$1', [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
+    Streams = lists:map(fun amqqueue:get_pid/1, mqctl_queues:streams()),
+
+    %% `delegate` skips a queue that fails, whereas `rabbit_amqqueue:info` would fail with it.
+    Question = {info, [name, messages_persistent, messages_unacknowledged, consumers]},
+    {Answers, _Failures} = ask(Broker, delegate, invoke, [Local -- Streams, {gen_server2, call, [Question, 2000]}]),
+
+    Answer = {'_', {ok, [{name, '$1'}, {'_', '$2'}, {'_', '$3'}, {'_', '$4'}]}},
+    match(Answers, {Answer, [], [{{'$1', [{'-', '$2', '$3'}, '$4']}}]}).
+
+
+%% A member that is not the leader may not have applied its log yet, and would report too few messages.
+quorum_counts(Broker, Queues) ->
+    States = ask(Broker, ets, tab2list, [ra_state]),
+    Leaders = match(States, {'$1', [{'=:=', {element, 2, '$1'}, leader}], [{element, 1, '$1'}]}),
+
+    Rows = lists:zip(lists:map(fun amqqueue:get_pid/1, Queues), lists:map(fun amqqueue:get_name/1, Queues)),
+    ByServer = maps:from_list(match(Rows, {{{'$1', '_'}, '$2'}, [], [{{'$1', '$2'}}]})),
+    {Names, Resources} = lists:unzip(maps:to_list(maps:with(Leaders, ByServer))),
+
+    Each = fun(Value) -> lists:duplicate(length(Names), Value) end,
+    Answers = ask(Broker, lists, zipwith3, [fun ra:local_query/3, lists:zip(Names, Each(Broker)), Each(fun rabbit_fifo:query_stat/1), Each(2000)]),
+    match(lists:zip(Resources, Answers), {{'$1', {ok, {'_', {'$2', '$3'}}, '_'}}, [], [{{'$1', ['$2', '$3']}}]}).
+
+
+%% For a stream, this is the number of messages ever written, which neither consumers nor retention can reduce.
+stream_counts(Broker) ->
+    Counters = maps:to_list(ask(Broker, osiris_counters, overview, [])),
+    match(Counters, {{{osiris_writer, '$1'}, #{offset => '$2'}}, [], [{{'$1', [{'+', '$2', 1}, 0]}}]}).
+
+
+ask(Broker, Module, Function, Arguments) ->
+    erpc:call(Broker, Module, Function, Arguments, 5000).
+
+
+%% Does the work of a comprehension in a tenth of the time.
+match(Rows, Specification) ->
+    ets:match_spec_run(Rows, ets:match_spec_compile([Specification])).

@@ -1,0 +1,119 @@
+//! The comparison at the end of every change: it reports real losses, and nothing else.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::harness::amqp::{Broker, Kind};
+use crate::harness::application::Application;
+use crate::harness::environment::{Helm, KHEPRI, OLD};
+use crate::harness::messages::{MESSAGES, with_messages};
+use crate::harness::outage::{BOOT, hold, is_held};
+use crate::harness::runner::Test;
+use crate::harness::running::RunResult;
+use crate::harness::setup::Setup;
+use crate::harness::world::World;
+
+/// More than can expire in the other queues during a test.
+const ARCHIVED: usize = 500;
+
+pub(crate) fn tests() -> Vec<Test> {
+    vec![
+        Setup::builtin(Helm::Four, KHEPRI, 1).test("a replaced claim", replaced_claim).long(),
+        Setup::builtin(Helm::Four, KHEPRI, 3).test("traffic, 4.3", rolling_restarts).long(),
+        Setup::builtin(Helm::Three, OLD, 1).test("traffic, 3.10", single_restart).long(),
+    ]
+}
+
+fn replaced_claim(world: &mut World) {
+    with_messages(world);
+
+    let result = restart_while(world, "mq-0", || {
+        world.namespace.kubectl(&["delete", "pvc", &world.claim(0), "--wait=false"]);
+        world.namespace.kubectl(&["delete", "pod", "mq-0", "--grace-period=1"]);
+    });
+
+    let result = result.expect(3).assert_stderr(&[
+        "volume `data-mq-0` was replaced by a new one",
+        &format!("is gone, with {MESSAGES} messages"),
+        "mqctl explain DATA-LOST",
+    ]);
+    let report = result.json();
+    let missing = report["comparison"]["missing"].as_array().expect("a list");
+    let kinds: Vec<&Value> = missing.iter().map(|missing| &missing["kind"]).collect();
+    assert_eq!(kinds, ["volume", "queue", "queue"]);
+}
+
+fn single_restart(world: &mut World) {
+    with_traffic(world);
+
+    let report = restart_while(world, "mq-0", || {}).expect(0).json();
+    assert_intact(&report);
+}
+
+fn rolling_restarts(world: &mut World) {
+    let password = with_traffic(world);
+    let first_broker = || Broker::of(&world.namespace, "mq-0", &password);
+    first_broker().fill("visited", Kind::Classic, MESSAGES, Some("client-local"));
+
+    // This consumer is gone before its broker restarts and forgets about it.
+    let visit = || assert_eq!(first_broker().empty("visited").len(), MESSAGES);
+    let report = restart_while(world, "mq-2", visit).expect(0).json();
+    assert_intact(&report);
+
+    // The traffic in the other queues must not excuse a real loss.
+    let result = restart_while(world, "mq-2", || {
+        world.namespace.shell("mq-0", "rabbitmqctl purge_queue archive");
+        world.namespace.shell("mq-0", "rabbitmqctl delete_queue audit");
+    });
+    assert_eq!(
+        result.expect(3).json()["comparison"]["missing"],
+        json!([
+            {"kind": "messages", "vhost": "/", "name": "archive", "before": ARCHIVED, "after": 0},
+            {"kind": "queue", "vhost": "/", "name": "audit", "messages": MESSAGES},
+        ])
+    );
+}
+
+/// Installs, fills one queue of each type that nobody reads, starts the applications, and returns
+/// the password.
+fn with_traffic(world: &World) -> String {
+    world.install();
+    let password = world.credentials().password().to_owned();
+
+    let broker = Broker::of(&world.namespace, "mq-0", &password);
+    broker.fill("archive", Kind::Classic, ARCHIVED, Some("client-local"));
+    broker.fill("audit", Kind::Quorum, MESSAGES, None);
+    broker.fill_stream("events", MESSAGES);
+
+    let url = format!("amqp://user:{password}@mq:5672/%2F");
+    let application = Application::new("traffic", include_str!("traffic.py"));
+    Application { env: &[("URL", &url)], ..application }.start(&world.namespace);
+    world.namespace.until("the traffic runs", BOOT, |namespace| {
+        namespace.kubectl(&["logs", "deployment/traffic"]).contains("running")
+    });
+    password
+}
+
+/// Runs `mqctl restart`, and calls `meanwhile` when this pod waits at its start gate.
+fn restart_while(world: &World, pod: &str, meanwhile: impl FnOnce()) -> RunResult {
+    hold(world);
+    let restart = world.start(&["restart", "mq", "--yes", "--confirm", "mq", "-o", "json"]);
+    world
+        .namespace
+        .until("the pod is held", BOOT, |namespace| is_held(&namespace.object("pod", pod)));
+
+    meanwhile();
+    world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
+    restart.wait(Duration::from_secs(900))
+}
+
+#[track_caller]
+fn assert_intact(report: &Value) {
+    let comparison = &report["comparison"];
+    println!("{comparison}");
+    assert_eq!(comparison["missing"], json!([]));
+
+    let compared = comparison["messages"].as_u64().expect("a number");
+    assert!(compared >= (ARCHIVED + 2 * MESSAGES) as u64, "{comparison}");
+}

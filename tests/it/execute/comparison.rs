@@ -1,0 +1,276 @@
+//! Every change ends with a comparison of the data before and after it.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, PODS};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::World;
+
+const CONTENTS: &str = "kubectl * exec *mqctl_contents:read*";
+const CLAIMS: &str = "kubectl * get persistentvolumeclaims --chunk-size=0 *";
+
+/// The short time limit ends the wait for counts that may be lagging.
+const RESTART: [&str; 7] = ["restart", "prodmq", "--yes", "--timeout", "1s", "-o", "json"];
+
+/// A durable classic queue on the first broker, without consumers.
+fn queue(name: &str, messages: u64) -> Value {
+    json!({
+        "vhost": "/", "type": "classic", "broker": "rabbit@prodmq-0",
+        "names": [name], "counts": [[messages, 0]],
+    })
+}
+
+fn with(mut object: Value, fields: &Value) -> Value {
+    object.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    object
+}
+
+fn contents(queues: &[Value], activity: &Value) -> Value {
+    let brokers = PODS.map(|pod| format!("rabbit@{pod}"));
+    json!({"brokers": brokers, "vhosts": ["/"], "groups": queues, "activity": [activity]})
+}
+
+fn quiet(queues: &[Value]) -> Value {
+    contents(queues, &json!({"boot": 1}))
+}
+
+/// The counters of a broker that has restarted.
+fn after_boot(queues: &[Value], counters: &Value) -> Value {
+    contents(queues, &with(json!({"boot": 2}), counters))
+}
+
+fn by_queue(name: &str, count: u64) -> Value {
+    json!({"vhosts": ["/"], "names": [name], "counts": [count]})
+}
+
+fn changing(before: &Value, after: &Value) -> World {
+    let world = World::installed();
+    world.answer_once(CONTENTS, before);
+    world.answer(CONTENTS, after);
+    world
+}
+
+fn claim(ordinal: usize, metadata: &Value) -> Value {
+    let mut claim = objects::claim(&format!("data-prodmq-{ordinal}"));
+    claim["metadata"] = with(claim["metadata"].take(), metadata);
+    claim
+}
+
+fn change_claims(world: &World, before: &[Value], after: &[Value]) {
+    world.respond_once(CLAIMS, &json!({"items": before}).to_string());
+    world.respond(CLAIMS, 0, &json!({"items": after}).to_string(), "");
+}
+
+#[track_caller]
+fn comparison(world: &World, exit_code: i32) -> Value {
+    world.run(&RESTART).assert_exit(exit_code).json()["comparison"].take()
+}
+
+fn error_of(run: &Transcript) -> &str {
+    &run.stderr[run.stderr.find("error: ").unwrap()..]
+}
+
+#[test]
+fn says_what_it_has_checked() {
+    let run = World::installed().run(&RESTART[..3]).assert_exit(0);
+    let summary = "No unexpected loss: checked 3 volumes, 37 durable queues and 1,204 messages";
+    assert!(run.stderr.contains(summary), "{}", run.stderr);
+}
+
+#[test]
+fn names_everything_that_is_missing() {
+    let world = || {
+        let before = quiet(&[queue("orders", 200), queue("mails", 7), queue("empty", 0)]);
+        let before = with(before, &json!({"vhosts": ["/", "shop"]}));
+        let world = changing(&before, &quiet(&[queue("mails", 2)]));
+
+        let old = [0, 1, 2].map(|ordinal| claim(ordinal, &json!({"uid": "old"})));
+        let terminating = json!({"uid": "old", "deletionTimestamp": "2026-11-22T12:03:00Z"});
+        change_claims(&world, &old, &[claim(0, &json!({"uid": "new"})), claim(1, &terminating)]);
+        world
+    };
+
+    let run = world().run(&["restart", "prodmq", "--yes", "--quiet"]).assert_exit(3);
+    assert_eq!(run.stdout, "", "no line suggests success");
+    assert_snapshot!(error_of(&run), @"
+    error: data is missing that the plan did not announce
+      volume `data-prodmq-0` was replaced by a new one
+      volume `data-prodmq-1` is being deleted, and will go when its pod stops
+      volume `data-prodmq-2` is gone
+      virtual host `shop` is gone
+      queue `mails` has lost 5 of 7 messages
+      queue `orders` is gone, with 200 messages
+      queue `empty` is gone
+    hint: mqctl doctor prodmq   # looks for the cause
+    hint: mqctl explain DATA-LOST
+    ");
+
+    assert_eq!(
+        comparison(&world(), 3)["missing"],
+        json!([
+            {"kind": "volume", "name": "data-prodmq-0", "fate": "replaced"},
+            {"kind": "volume", "name": "data-prodmq-1", "fate": "terminating"},
+            {"kind": "volume", "name": "data-prodmq-2", "fate": "deleted"},
+            {"kind": "vhost", "name": "shop"},
+            {"kind": "messages", "vhost": "/", "name": "mails", "before": 7, "after": 2},
+            {"kind": "queue", "vhost": "/", "name": "orders", "messages": 200},
+            {"kind": "queue", "vhost": "/", "name": "empty", "messages": 0},
+        ])
+    );
+}
+
+#[test]
+fn the_hint_runs_as_printed() {
+    let world = changing(&quiet(&[queue("orders", 200)]), &quiet(&[]));
+    let run = world.run(&RESTART).assert_exit(3);
+
+    let hint = run.stderr.lines().find_map(|line| line.strip_prefix("hint: mqctl ")).unwrap();
+    let words = shell_words::split(hint).unwrap();
+    let doctor = world.run(&words.iter().map(String::as_str).collect::<Vec<_>>());
+    assert!(doctor.stdout.contains("test / rabbitmq / prodmq"), "{doctor}");
+}
+
+#[test]
+fn traffic_in_other_queues_excuses_no_loss() {
+    let traffic = json!({
+        "openConnections": 9, "deletedQueues": 50,
+        "delivered": 9000, "deliveries": by_queue("busy", 9000),
+        "expired": [{"type": "classic", "deadLettered": true, "count": 9000}],
+    });
+    let before = quiet(&[queue("emptied", 200), queue("gone", 5), queue("busy", 900)]);
+    let after = after_boot(&[queue("emptied", 0), queue("busy", 0)], &traffic);
+
+    let missing = comparison(&changing(&before, &after), 3)["missing"].take();
+    let names: Vec<&Value> = missing.as_array().unwrap().iter().map(|lost| &lost["name"]).collect();
+    assert_eq!(names, ["emptied", "gone"]);
+}
+
+#[test]
+fn ordinary_traffic_is_no_loss() {
+    let before = quiet(&[
+        with(queue("consumed", 0), &json!({"counts": [[50, 1]]})),
+        queue("consumed-later", 50),
+        queue("polled", 50),
+        with(queue("ttl", 50), &json!({"dropsMessages": true})),
+        queue("limited-later", 50),
+        with(queue("auto-delete", 50), &json!({"isTemporary": true})),
+    ]);
+    let queues = [
+        queue("consumed", 0),
+        with(queue("consumed-later", 0), &json!({"counts": [[0, 1]]})),
+        queue("polled", 40),
+        queue("ttl", 0),
+        with(queue("limited-later", 10), &json!({"dropsMessages": true})),
+    ];
+    let after = after_boot(&queues, &json!({"deliveries": by_queue("polled", 10)}));
+
+    let comparison = comparison(&changing(&before, &after), 0);
+    assert_eq!((&comparison["queues"], &comparison["warnings"]), (&json!(5), &json!([])));
+}
+
+#[test]
+fn names_queues_that_it_cannot_judge() {
+    let reason = |before: &Value, after: &Value| {
+        let comparison = comparison(&changing(before, after), 0);
+        assert!(comparison["warnings"][0].as_str().unwrap().ends_with(": `q`"), "{comparison}");
+        comparison["inconclusive"][0]["reason"].clone()
+    };
+    let (full, empty) = (quiet(&[queue("q", 50)]), [queue("q", 0)]);
+
+    let expired = json!({"expired": [{"type": "classic", "deadLettered": false, "count": 48}]});
+    assert_eq!(reason(&full, &after_boot(&empty, &expired)), "possiblyExpired");
+    assert_eq!(reason(&full, &after_boot(&empty, &json!({"delivered": 50}))), "possiblyConsumed");
+
+    let polled = contents(&[queue("q", 50)], &json!({"boot": 1, "deliveries": by_queue("q", 3)}));
+    assert_eq!(reason(&polled, &after_boot(&empty, &json!({}))), "possiblyConsumed");
+
+    let deleted = json!({"openedConnections": 1, "deletedQueues": 1});
+    assert_eq!(reason(&quiet(&empty), &after_boot(&[], &deleted)), "probablyDeletedByClient");
+
+    let silent = quiet(&[with(queue("q", 0), &json!({"counts": [null]}))]);
+    assert_eq!(reason(&full, &silent), "silentAfter");
+    assert_eq!(reason(&silent, &full), "silentBefore");
+}
+
+#[test]
+fn a_stream_cannot_shrink_by_being_read() {
+    let stream = |messages| with(queue("log", messages), &json!({"type": "stream"}));
+    let reading = json!({"consumers": by_queue("log", 1)});
+
+    let world = changing(&quiet(&[stream(50)]), &after_boot(&[stream(0)], &reading));
+    assert_eq!(comparison(&world, 3)["missing"][0]["name"], "log");
+}
+
+#[test]
+fn waits_for_counts_that_lag_after_a_boot() {
+    let world = World::installed();
+    world.answer_once(CONTENTS, &quiet(&[queue("orders", 200)]));
+    world.answer_once(CONTENTS, &quiet(&[queue("orders", 0)]));
+    world.answer(CONTENTS, &quiet(&[queue("orders", 200)]));
+
+    let report = world.run(&["restart", "prodmq", "--yes", "-o", "json"]).assert_exit(0).json();
+    assert_eq!(report["comparison"]["messages"], 200);
+}
+
+#[test]
+fn a_moved_volume_and_an_unbound_claim_are_no_loss() {
+    let created = "2026-11-22T08:57:17Z";
+    let mut pending = claim(1, &json!({}));
+    pending["status"]["phase"] = "Pending".into();
+
+    let world = World::installed();
+    change_claims(
+        &world,
+        &[claim(0, &json!({"uid": "old", "creationTimestamp": created})), pending],
+        &[claim(0, &json!({"uid": "new", "annotations": {"mqctl/data-since": created}}))],
+    );
+    assert_eq!(comparison(&world, 0)["volumes"], 1);
+}
+
+#[test]
+fn compares_after_a_failed_step() {
+    let world = changing(&quiet(&[queue("orders", 200)]), &quiet(&[queue("orders", 0)]));
+    world.respond("kubectl * delete *pod/prodmq-1*", 1, "", "Error from server: no");
+
+    let report = world.run(&RESTART).assert_exit(3).json();
+    assert!(report["failed"]["title"].is_string(), "{report}");
+    assert_eq!(report["comparison"]["missing"][0]["name"], "orders");
+}
+
+#[test]
+fn compares_the_volumes_if_the_brokers_cannot_be_asked() {
+    let world = World::installed();
+    world.respond(CONTENTS, 1, "", "Error from server (Forbidden): cannot create pods/exec");
+    world.respond(CLAIMS, 1, "", "Error from server (Forbidden): cannot list");
+
+    let comparison = comparison(&world, 0);
+    assert_eq!((&comparison["volumes"], &comparison["queues"]), (&json!(3), &Value::Null));
+    assert!(comparison["warnings"][0].as_str().unwrap().contains("pods/exec"), "{comparison}");
+}
+
+#[test]
+fn compares_the_volumes_of_stopped_brokers() {
+    let world = World::installed();
+    for (command, when) in [("stop", "after"), ("start", "before")] {
+        let run = world.run(&[command, "prodmq", "--yes", "--confirm", "prodmq"]).assert_exit(0);
+        let summary = format!("3 volumes, but no queues (no broker was running {when} the change)");
+        assert!(run.stderr.contains(&summary), "{}", run.stderr);
+    }
+}
+
+#[test]
+fn stopping_brokers_without_volumes_loses_their_queues() {
+    // The claims exist, so no guard notices that the pods do not use them.
+    let world = World::installed();
+    let pods = PODS.map(|name| {
+        let mut pod = objects::pod(name, &objects::running(true));
+        pod["spec"]["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
+        pod
+    });
+    world.respond_once("kubectl * get pods *--chunk-size=0 *", &json!({"items": pods}).to_string());
+
+    let run = world.run(&["stop", "prodmq", "--yes", "--confirm", "prodmq", "--timeout", "1s"]);
+    assert!(error_of(&run).contains("queue `q1` is gone, with 1,204 messages"), "{run}");
+    run.assert_exit(3);
+}
