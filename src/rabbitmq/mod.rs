@@ -40,6 +40,7 @@ pub mod traffic;
 pub(crate) mod uri;
 pub mod users;
 pub mod versions;
+pub mod wal;
 pub(crate) mod well_known_passwords;
 
 /// A part of the status that a broker reports only on request, and only while it serves clients.
@@ -152,6 +153,8 @@ pub struct BrokerStatus {
     /// The bytes of used memory above which the broker raises an alarm.
     #[serde(skip_serializing)]
     pub watermark: Option<u64>,
+    #[serde(skip_serializing)]
+    pub wal: Option<wal::WriteAheadLog>,
     /// The bytes of free disk space below which the broker raises an alarm.
     #[serde(skip_serializing)]
     pub disk_limit: Option<u64>,

@@ -37,6 +37,7 @@ resources:
     cpu: 100m
     memory: 512Mi
   # The broker is told 80 % of the memory limit and blocks publishers at 60 % of that.
+  # The write-ahead log of quorum queues gets a sixteenth of the limit, at most 512 MiB.
   # No CPU limit: a throttled node misses its neighbours' ticks.
   limits:
     memory: 1Gi

@@ -23,6 +23,23 @@ fn warnings(more: &str) -> Vec<String> {
 }
 
 #[test]
+fn warns_about_a_log_size_that_the_version_reads_under_another_key() {
+    let old_key = "configuration: raft.wal_max_size_bytes = 64000000\n";
+    let new_key = "configuration: quorum_queue.wal_max_size_bytes = 64000000\n";
+    let older = "image: {tag: 4.2.5-management}\n";
+
+    let ignored = "configuration: RabbitMQ 4.3 ignores `raft.wal_max_size_bytes`; \
+                   use `quorum_queue.wal_max_size_bytes` instead";
+    assert_eq!(warnings(old_key), [ignored]);
+    let unknown = "configuration: RabbitMQ 4.2 does not start with \
+                   `quorum_queue.wal_max_size_bytes`; use `raft.wal_max_size_bytes` instead";
+    assert_eq!(warnings(&format!("{older}{new_key}")), [unknown]);
+
+    assert_eq!(warnings(new_key), [""; 0]);
+    assert_eq!(warnings(&format!("{older}{old_key}")), [""; 0]);
+}
+
+#[test]
 fn accepts_unchanged_chart_defaults() {
     let whole = "{image: {registry: docker.io, repository: bitnamilegacy/rabbitmq, \
                  tag: 3.13.7-debian-12-r2, digest: ''}, \

@@ -8,8 +8,9 @@
 
 use super::raw::RawProfile;
 use crate::profile::errors::Diagnostics;
-use crate::profile::{Image, Warning};
+use crate::profile::{Image, Profile, Warning};
 use crate::rabbitmq::versions::{NEWEST, Series};
+use crate::rabbitmq::wal;
 use crate::system::yaml::sanitize;
 
 /// The keys of rabbitmq.conf, one in each line. `*` stands for a part that the user chooses.
@@ -81,6 +82,28 @@ pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
         let text =
             format!("this mqctl supports RabbitMQ up to {NEWEST}; check that {series} exists");
         warnings.push(Warning::new(field, text));
+    }
+    warnings
+}
+
+/// Warns about settings that the profile's version of RabbitMQ reads under another key.
+pub(super) fn moved_key_warnings(profile: &Profile) -> Vec<Warning> {
+    let Some(series) = Series::parse(&profile.image.tag) else { return Vec::new() };
+    let lines = profile.broker_settings().lines;
+
+    let mut warnings = Vec::new();
+    for setting in wal::MOVED_SETTINGS {
+        let right = wal::key(setting, series);
+        let (wrong, effect) = if series >= wal::MOVED_IN {
+            (format!("raft.{setting}"), "ignores")
+        } else {
+            (format!("quorum_queue.{setting}"), "does not start with")
+        };
+
+        if lines.contains_key(&wrong) {
+            let text = format!("RabbitMQ {series} {effect} `{wrong}`; use `{right}` instead");
+            warnings.push(Warning::new("configuration", text));
+        }
     }
     warnings
 }

@@ -225,6 +225,7 @@ fn warnings(file: &RawProfile, profile: &Profile) -> Vec<Warning> {
     warnings.extend(default_queue_type::mqtt_warning(profile));
     warnings.extend(listeners::warnings(profile));
     warnings.extend(known_names::warnings(file, &profile.image));
+    warnings.extend(known_names::moved_key_warnings(profile));
     warnings
 }
 

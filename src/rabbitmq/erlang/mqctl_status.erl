@@ -9,7 +9,7 @@ read(#{<<"details">> := Details} = Input) ->
     IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
     Always = [node, version, khepri, members, isPaused, isStopped, alarms, memory, memoryLimit, watermark, diskFree, diskLimit, uptime],
     Credentials = [authBackends, cookie, cookieFile, login],
-    WhileRunning = [flagsOff, users, serving | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
+    WhileRunning = [flagsOff, users, serving, wal | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
 
     Fields = Always ++ Credentials ++ [ Field || IsRunning =:= true, Field <- WhileRunning ],
     Peers = try mqctl_health:peers() catch _:_ -> #{} end,
@@ -41,6 +41,10 @@ fact(memoryLimit, _) ->
     integer(vm_memory_monitor:get_total_memory());
 fact(watermark, _) ->
     integer(vm_memory_monitor:get_memory_limit());
+fact(wal, _) ->
+    #{wal_max_size_bytes := Limit, wal_data_dir := Folder} = ra_system:fetch(quorum_queues),
+    Sizes = [ filelib:file_size(filename:join(Folder, File)) || File <- filelib:wildcard("*.wal", Folder) ],
+    #{bytes => lists:sum(Sizes), limit => Limit};
 fact(diskLimit, _) ->
     integer(rabbit_disk_monitor:get_disk_free_limit());
 fact(diskFree, _) ->

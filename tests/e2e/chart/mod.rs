@@ -2,6 +2,7 @@
 
 pub(crate) mod features;
 mod ip_families;
+mod load;
 mod monitoring;
 mod promises;
 mod strict;
@@ -18,6 +19,7 @@ pub(crate) fn tests() -> Vec<Test> {
         monitoring::tests(),
         strict::tests(),
         ip_families::tests(),
+        load::tests(),
     ]
     .into_iter()
     .flatten()

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::harness::environment::{Helm, KHEPRI};
+use crate::harness::environment::{Helm, KHEPRI, has_program};
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
@@ -10,10 +10,8 @@ use crate::program::REPOSITORY;
 use crate::shown::Page;
 
 pub(super) fn tests() -> Vec<Test> {
-    let has_maven = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default())
-        .any(|folder| folder.join("mvn").is_file());
     let test = Setup::builtin(Helm::Three, KHEPRI, 1).test("throughput", |world| measure(world));
-    vec![test.long().needs("Maven", has_maven)]
+    vec![test.long().needs("Maven", has_program("mvn"))]
 }
 
 fn measure(world: &World) {

@@ -98,8 +98,12 @@ pub(crate) fn cluster_script(name: &str) -> Command {
 
 /// Returns whether Helmfile is installed.
 pub(crate) fn has_helmfile() -> bool {
+    has_program("helmfile")
+}
+
+pub(crate) fn has_program(name: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|folder| folder.join("helmfile").is_file())
+    std::env::split_paths(&path).any(|folder| folder.join(name).is_file())
 }
 
 /// Returns `ipv4`, `ipv6` or `dual` for a cluster of `tests/cluster/up`, and `None` for other

@@ -43,6 +43,25 @@ fn relaxes_limits_that_leave_most_of_the_resource_unused() {
 }
 
 #[test]
+fn rolls_over_a_write_ahead_log_that_fills_the_memory() {
+    let with_log = |bytes: u64| {
+        let mut scenario = with_limits(245 << 20, 128 << 20);
+        let log = json!({"bytes": bytes, "limit": 512 << 20});
+        scenario.answers(r#""diskFree":"#, &format!(r#""wal":{log},"diskFree":"#));
+        steps(&scenario)
+    };
+
+    assert_snapshot!(with_log(200 << 20), @r#"
+    {"profile":{"storage":{"size":"2048Mi"}}}
+    {"command":"mqctl upgrade rmq"}
+    {"command":"kubectl --namespace rabbitmq exec rmq-0 --container rabbitmq -- rabbitmqctl eval 'rabbit_quorum_queue:wal_force_roll_over(node()).'"}
+    {"profile":{"values":{"configuration":"raft.wal_max_size_bytes = 31457280"}}}
+    {"command":"mqctl upgrade rmq"}
+    "#);
+    assert_eq!(with_log(1 << 20), steps(&with_limits(245 << 20, 128 << 20)));
+}
+
+#[test]
 fn makes_the_statefulset_parallel_if_the_alarm_blocks_its_rollout() {
     let mut scenario = with_limits(245 << 20, 128 << 20);
     scenario.object("StatefulSet", "rmq")["spec"]["podManagementPolicy"] = json!("OrderedReady");

@@ -83,6 +83,14 @@ lay_default_user() {
     "$(binary "$given/username")" "$(binary "$given/password")" >"$seed")
 }
 
+# RabbitMQ 4.3 reads the first setting, and older versions the second. Unlike rabbitmq.conf, this file may contain settings
+# that a version doesn't know, so it works with any image tag and during an upgrade. rabbitmq.conf overrides it.
+limit_write_ahead_log() {
+  cat >"$HOME/wal.config" <<END
+[{rabbit, [{quorum_wal_max_size_bytes, $MQCTL_WAL_BYTES}]}, {ra, [{wal_max_size_bytes, $MQCTL_WAL_BYTES}]}].
+END
+}
+
 # Both sides show the certificate and check it against ca.crt. All brokers have the same one, so they look for the name of
 # the Service in it, and not for the name of a pod. Source: RabbitMQ documentation, "Securing Cluster (Inter-node) and CLI
 # Tool Communication with TLS".
@@ -125,6 +133,7 @@ lay_network
 if [ -n "${MQCTL_PORTABLE_HOST:-}" ]; then lay_portable_name; fi
 lay_listeners
 lay_default_user
+if [ -n "${MQCTL_WAL_BYTES:-}" ]; then limit_write_ahead_log; fi
 if [ -n "${MQCTL_TLS_PEER_NAME:-}" ]; then encrypt_distribution; fi
 
 # The status of the pod then shows the DNS domain of the cluster, also if the broker cannot start with the one in its name.

@@ -6,6 +6,15 @@
 {{- mulf (float64 $number) (get $size $unit) | int64 -}}
 {{- end }}
 
+{{/* The size at which the write-ahead log of quorum queues rolls over: a sixteenth of the memory limit, and at most
+RabbitMQ's default of 512 MiB. Empty without a limit. The broker keeps the whole log in memory, and several logs while it
+flushes them. If the memory alarm comes first, the blocked publishers never fill the log, and the alarm stays on. */}}
+{{- define "mqctl-rabbitmq.walBytes" -}}
+{{- with (.Values.resources.limits | default dict).memory -}}
+{{- min (div (include "mqctl-rabbitmq.bytes" . | int64) 16) 536870912 -}}
+{{- end -}}
+{{- end }}
+
 {{/* true if `configuration` sets PREFIX.absolute or PREFIX.relative. Given both, 3.10 takes the relative and 4.x the
 absolute one, whichever comes last: so the chart's own line must go. Argument: list ROOT PREFIX. */}}
 {{- define "mqctl-rabbitmq.config.limitIsSet" -}}

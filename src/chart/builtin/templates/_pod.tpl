@@ -73,6 +73,9 @@ volumes:
     - {name: MQCTL_HOLD, value: {{ .Release.Name }}-hold}
     - {name: MQCTL_SECRET, value: {{ .Values.credentials.existingSecret | quote }}}
     - {name: HOME, value: /mqctl/home}
+    {{- with include "mqctl-rabbitmq.walBytes" . }}
+    - {name: MQCTL_WAL_BYTES, value: {{ . | quote }}}
+    {{- end }}
     {{- if include "mqctl-rabbitmq.hasPortableNames" . }}
     - {name: MQCTL_PORTABLE_HOST, value: $(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.nodeDomain" . }}}
     {{- end }}
@@ -178,8 +181,9 @@ volumes:
 {{- if include "mqctl-rabbitmq.hasPortableNames" . }}
 {{- $streams = print "-config /mqctl/home/stream-host " $streams }}
 {{- end }}
+{{- $wal := empty (include "mqctl-rabbitmq.walBytes" .) | ternary "" " -config /mqctl/home/wal" }}
 # User and password for the first boot on a blank volume, laid by start-gate; there is no `guest` then.
-- {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user%s %s%s" (include "mqctl-rabbitmq.tlsArguments" .) $streams .Values.erlangArguments | trim | quote }}}
+- {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: {{ printf "-config /mqctl/home/default-user%s%s %s%s" $wal (include "mqctl-rabbitmq.tlsArguments" .) $streams .Values.erlangArguments | trim | quote }}}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}

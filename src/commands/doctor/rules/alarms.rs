@@ -8,7 +8,8 @@ use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot};
 use crate::commands::doctor::without_profile;
 use crate::error::code::ErrorCode;
-use crate::rabbitmq::{BrokerStatus, alarm};
+use crate::rabbitmq::versions::Series;
+use crate::rabbitmq::{BrokerStatus, alarm, wal};
 use crate::release::state::PodState;
 use crate::text::{Text, mqctl, text};
 use crate::ui::output::format_bytes;
@@ -55,11 +56,69 @@ fn finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Find
             "the brokers restart one by one; the alarm also ends if consumers drain the queues",
         )
     };
-    let finding = finding.subjects(pods).evidence_lines(measurements).fix(fix);
+    let mut finding = finding.subjects(pods).evidence_lines(measurements).fix(fix);
+    if !is_disk {
+        finding = blame_write_ahead_log(finding, snapshot, &brokers);
+    }
     match brokers.first() {
         Some(broker) => usage::explain(finding, snapshot, broker, resource),
         None => finding,
     }
+}
+
+/// Symptom: a memory alarm stays on although the queues keep their messages on disk.
+/// Cause: the write-ahead log is in memory until it is full, and blocked publishers never fill it.
+/// Source: RabbitMQ documentation, Quorum Queues, "Resource Use"; seen with 4.3.6.
+fn blame_write_ahead_log(
+    mut finding: Finding,
+    snapshot: &Snapshot,
+    brokers: &[&BrokerSnapshot],
+) -> Finding {
+    let mut roll_overs = Vec::new();
+    let mut smaller_log = None;
+    for broker in brokers {
+        let status = broker.probe.answer.as_ref().filter(|status| is_filled_by_log(status));
+        let Some(status) = status else { continue };
+        let Some((log, watermark)) = status.wal.zip(status.watermark) else { continue };
+
+        finding = finding.evidence(format!(
+            "{}: the write-ahead log of the quorum queues keeps {} in memory until it reaches {}",
+            broker.name(),
+            format_bytes(log.bytes),
+            format_bytes(log.limit)
+        ));
+        let eval = snapshot.target.exec(broker.name(), &["rabbitmqctl", "eval", wal::ROLL_OVER]);
+        roll_overs.push(eval);
+
+        let limit = wal::limit_for(watermark);
+        let series = status.version.as_deref().and_then(Series::parse);
+        if let Some(series) = series.filter(|_| limit < log.limit) {
+            smaller_log = Some(format!("{} = {limit}", wal::key(wal::SIZE, series)));
+        }
+    }
+    if roll_overs.is_empty() {
+        return finding;
+    }
+
+    let mut fix = Text::join(roll_overs, "; ");
+    let mut risk =
+        "none: the log is written to disk, which ends the alarm without a restart".to_owned();
+    if let Some(line) = smaller_log {
+        let setting = Setting::new(Place::Configuration, &[], line);
+        fix = text![fix, "; then, so that it doesn't return: ", roll_out(snapshot, setting)];
+        risk += "; the upgrade restarts the brokers one by one";
+    }
+    finding.fix(fix).risk(risk)
+}
+
+/// Returns whether the log is a large part of the broker's memory, and the broker would be below
+/// its watermark without it. In memory, the log takes up to twice its size on disk.
+fn is_filled_by_log(status: &BrokerStatus) -> bool {
+    let (Some(log), Some(used), Some(watermark)) = (status.wal, status.memory, status.watermark)
+    else {
+        return false;
+    };
+    log.bytes >= used / 5 && used.saturating_sub(log.bytes.saturating_mul(2)) < watermark
 }
 
 /// `420Mi used, the alarm begins at 245Mi`
