@@ -85,6 +85,7 @@ error_codes! {
     StreamCoordinator = "STREAM-COORDINATOR",
     VolumeReplaced = "VOLUME-REPLACED",
     OtherData = "OTHER-DATA",
+    BlankVolume = "BLANK-VOLUME",
     EmptyBroker = "EMPTY-BROKER",
     MetadataLost = "METADATA-LOST",
     Inconsistent = "INCONSISTENT",

@@ -66,10 +66,23 @@ pub fn default_version(series: Series) -> Option<&'static str> {
 /// Returns whether this version or tag is older than [`MINIMUM_PATCH`] in the same series.
 pub fn is_below_minimum_patch(version: &str) -> bool {
     let (series, minimum) = MINIMUM_PATCH;
-    let numbers = version.split(['-', '@']).next().unwrap_or_default();
-    let patch = numbers.split('.').nth(2).and_then(|patch| patch.parse::<u64>().ok());
+    Series::parse(version) == Some(series) && patch(version).is_some_and(|patch| patch < minimum)
+}
 
-    Series::parse(version) == Some(series) && patch.is_some_and(|patch| patch < minimum)
+/// Returns whether a broker on Khepri can delete the messages of a virtual host that still exists,
+/// while its metadata store restarts. A tag without a patch number follows the newest release.
+///
+/// Source: rabbitmq-server pull request 16422, and the release notes of 4.2.7 and 4.3.1.
+pub fn can_mistake_vhost_for_deleted(version: &str) -> bool {
+    match Series::parse(version) {
+        Some(Series(4, 2)) => patch(version).is_some_and(|patch| patch < 7),
+        Some(Series(4, 3)) => patch(version) == Some(0),
+        series => series.is_some_and(|series| series < Series(4, 2)),
+    }
+}
+
+fn patch(version: &str) -> Option<u64> {
+    version.split(['-', '@']).next()?.split('.').nth(2)?.parse().ok()
 }
 
 /// What one broker reports before an upgrade step. After an interrupted step, the brokers may
@@ -210,6 +223,16 @@ mod tests {
             ],
             [None; 4]
         );
+    }
+
+    #[test]
+    fn knows_which_versions_can_mistake_a_vhost_for_deleted() {
+        for version in ["4.0.5", "4.1", "4.2.6-management", "4.3.0"] {
+            assert!(can_mistake_vhost_for_deleted(version), "{version}");
+        }
+        for version in ["4.2.7", "4.2-management", "4.3.1", "4.4.0", "latest"] {
+            assert!(!can_mistake_vhost_for_deleted(version), "{version}");
+        }
     }
 
     #[test]

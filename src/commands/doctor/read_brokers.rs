@@ -17,6 +17,7 @@ use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::rabbitmq::{self, BootPhase};
+use crate::release::catalogue::Name;
 use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::release::verdict::FailedRead;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
@@ -273,13 +274,15 @@ impl PartialReading {
     }
 
     /// Marks the volume as blank if none is bound to its claim: it was lost, or never written to.
-    /// If the container runs, it has a volume, even if the claim has an unexpected name.
+    /// If the container runs, it has a volume, even if the claim has an unexpected name. The
+    /// built-in chart also reports a blank volume itself.
     pub(crate) fn mark_empty_volume(&mut self, taken: Timestamp, state: &ClusterState) {
         let is_bound = state
             .claims
             .iter()
             .any(|claim| claim.metadata.name == self.claim && claim.status.phase == "Bound");
-        if !is_bound && self.reading.is_err() && !self.pod.is_running() {
+        let is_blank = !is_bound || self.pod.is_blank_member();
+        if is_blank && self.reading.is_err() && !self.pod.is_running() {
             self.reading = Ok(BrokerReading::blank(&self.pod.name, taken));
         }
     }
@@ -317,18 +320,30 @@ impl PartialReading {
         Timestamp::read(self.pod.started.as_deref()?)
     }
 
+    /// Returns whether a blank member has begun a metadata store of its own, which keeps it from
+    /// ever booting. Its files contain nothing of the cluster.
+    fn has_failed_to_join(&self) -> bool {
+        let has_never_booted = self.reading.as_ref().is_ok_and(|it| it.last_boot().is_none());
+        let has_timed_out = self.logs.iter().any(|log| Name::BlankMember.pattern().is_match(log));
+        has_never_booted && has_timed_out && !self.runs()
+    }
+
     pub(crate) fn into_evidence(self, saved: &SavedReadings) -> BrokerEvidence {
         let is_booting = matches!(self.pod.state, PodState::Booting(_));
         let phase = is_booting.then(|| rabbitmq::phase(&self.logs[0], &self.pod.name));
         let runs = self.runs();
         let started = self.started();
         let unread = self.reading.as_ref().err().cloned();
-        let (reading, origin) = saved.select(&self.pod.name, self.reading.ok());
+        let is_separate_broker = self.has_failed_to_join();
+        let (mut reading, origin) = saved.select(&self.pod.name, self.reading.ok());
+        if is_separate_broker {
+            reading = reading.map(|reading| BrokerReading::blank(&self.pod.name, reading.taken));
+        }
 
         BrokerEvidence {
             state: phase.as_ref().map_or_else(|| self.pod.state.to_string(), BootPhase::to_string),
             runs,
-            is_separate_broker: false,
+            is_separate_broker,
             crashes: matches!(self.pod.state, PodState::Crashed(_)),
             damage: if runs { None } else { Damage::from_logs(&self.logs) },
             phase,

@@ -96,6 +96,7 @@ pub enum Origin {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Name {
+    BlankMember,
     CookieRejected,
     CookieUnusable,
     DeniedAtStart,

@@ -179,6 +179,17 @@
   source: seen with RabbitMQ 4.3.6
   example: 'Queue q in vhost / dropped 100/0/0 persistent messages and 0 transient messages after unclean shutdown'
 
+- cause: a broker took a virtual host for deleted, and has deleted the messages of its classic queues there
+  code: DATA-LOST
+  origin: loss
+  patterns:
+    - Virtual host '.*' is gone\. Stopping its top level supervisor
+  fix: unless you have deleted that virtual host, publish the messages again, and upgrade to RabbitMQ 4.2.7, 4.3.1 or later
+  run: mqctl explain BLANK-VOLUME
+  risk: they are lost already
+  source: rabbitmq-server pull request 16422; seen with RabbitMQ 4.2.5 after a peer started with a blank volume
+  example: Virtual host '/' is gone. Stopping its top level supervisor.
+
 - cause: the message store of a virtual host does not start; a file below msg_stores/ may be damaged
   code: STOPPED-Q
   origin: state

@@ -501,6 +501,19 @@
   source: seen with RabbitMQ 4.3.6
   example: 'Error during startup: {error,{khepri_mnesia_migration_ex,all_mnesia_nodes_must_run,#{}}}'
 
+- cause: it timed out while it enabled feature flags, as a member with a blank volume does
+  code: BLANK-VOLUME
+  origin: start
+  name: blank-member
+  patterns:
+    - '\{incompatible_feature_flags,\s*timeout\}'
+  run: mqctl recover {name}
+  remark: reads its volume, and recommends `replace` if the broker has never booted from it
+  risk: "`replace` deletes the classic queues of this broker, and asks first"
+  transient: true
+  source: seen with RabbitMQ 4.3.6
+  example: 'Error during startup: {error,{incompatible_feature_flags,timeout}}'
+
 - cause: another broker started or stopped while it joined
   code: NOT-READY
   origin: start

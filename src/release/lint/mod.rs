@@ -15,7 +15,7 @@ use manifests::Workload;
 
 pub use manifests::Manifests;
 pub(crate) use probe::needs_booted_broker;
-pub(crate) use rules::{probe_fix, publishing, survived};
+pub(crate) use rules::{blank_member_risk, probe_fix, publishing, survived};
 
 mod credentials;
 mod fixes;

@@ -10,21 +10,24 @@ use super::probe::needs_booted_broker;
 use crate::chart;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::{Container, VolumeMount};
-use crate::rabbitmq::versions::Series;
+use crate::kube::objects::pod::PodSpec;
+use crate::rabbitmq::versions::{self, Series};
+use crate::release::state::pod::{PEER_CHECK, image_parts};
 use crate::system::secret::SecretKind;
 use crate::system::units::parse_bytes;
-use crate::text::{Text, mqctl};
+use crate::text::{Text, mqctl, text};
 use crate::ui::output;
 
 type Rule = fn(&Workload<'_>) -> Option<LintWarning>;
 
 /// All rules: first those about lost messages, then those about brokers that clients cannot reach.
-pub(super) const RULES: [Rule; 16] = [
+pub(super) const RULES: [Rule; 17] = [
     other_secret,
     ephemeral,
     changing_node_name,
     deleted_with_the_set,
     deleted_on_scale_down,
+    harmed_by_blank_member,
     exposed_internal_ports,
     no_peer_discovery,
     deadlock,
@@ -159,6 +162,36 @@ fn deleted_on_scale_down(workload: &Workload<'_>) -> Option<LintWarning> {
     );
     let fix = workload.fix(ChartSetting::RetainWhenScaled);
     Some(warning(ErrorCode::Retention, workload.stateful_set(), message, fix))
+}
+
+/// Warns if a broker that loses its volume can make the others lose messages. New clusters use
+/// Khepri since RabbitMQ 4.2.
+fn harmed_by_blank_member(workload: &Workload<'_>) -> Option<LintWarning> {
+    if !workload.is_cluster() || workload.series()? < Series(4, 2) {
+        return None;
+    }
+
+    let (_, tag) = image_parts(workload.broker.image.as_deref()?)?;
+    let (message, fix) = blank_member_risk(workload.pod, tag)?;
+    Some(warning(ErrorCode::BlankVolume, workload.stateful_set(), message, fix))
+}
+
+/// Returns the warning and its fix for a cluster on Khepri, unless its pods or its version protect
+/// it from a member with a blank volume.
+pub(crate) fn blank_member_risk(pod: &PodSpec, version: &str) -> Option<(&'static str, Text)> {
+    let has_check = pod.init_containers.iter().any(|container| container.name == PEER_CHECK);
+    if has_check || !versions::can_mistake_vhost_for_deleted(version) {
+        return None;
+    }
+
+    let message = "if a broker comes back with a blank volume, this version of RabbitMQ can \
+                   delete the messages in the classic queues of the other brokers";
+    let fix = text![
+        "upgrade to RabbitMQ 4.2.7, 4.3.1 or later; until then, never delete a broker's claim by \
+         hand: see ",
+        mqctl!["explain", "BLANK-VOLUME"].offline()
+    ];
+    Some((message, fix))
 }
 
 fn exposed_internal_ports(workload: &Workload<'_>) -> Option<LintWarning> {

@@ -20,6 +20,10 @@ const IMAGE_ERRORS: [&str; 5] = [
 ];
 /// The reasons for which a container waits if the kubelet cannot create it.
 const CREATION_ERRORS: [&str; 2] = ["CreateContainerConfigError", "CreateContainerError"];
+/// The init container of the built-in chart that keeps a blank member out of its cluster.
+pub(crate) const PEER_CHECK: &str = "peer-check";
+/// The exit code with which it does so.
+const BLANK_MEMBER: i64 = 75;
 
 /// The pod of a broker. [`pod::Pod`] is the plain object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -88,7 +92,7 @@ pub enum PodState {
     /// Contains the message of the newest event.
     Creating(String),
     /// The kubelet cannot create a container, for example because a Secret or one of its keys is
-    /// missing. Contains the kubelet's message.
+    /// missing, or the chart refuses to start the broker. Contains the reason.
     Unstartable(String),
     Booting(BootPhase),
     /// The container ended and waits for its next start.
@@ -163,6 +167,12 @@ impl BrokerPod {
             end.exit_code != 0 && run.is_some_and(|(start, end)| end.0 - start.0 < SHORT_RUN)
         });
         self.needs_recreation() || (matches!(self.state, PodState::Booting(_)) && has_ended_early)
+    }
+
+    /// Whether the chart keeps the broker from starting, because its volume is blank and the
+    /// cluster still counts it as a member.
+    pub fn is_blank_member(&self) -> bool {
+        self.object.status.is_blank_member()
     }
 
     /// Whether the container that runs now was ready earlier.
@@ -289,6 +299,15 @@ impl PodStatus {
         is_marked && self.phase == "Running" && self.condition("ContainersReady", "True").is_some()
     }
 
+    /// The kubelet repeats the check, so its most recent result counts.
+    fn is_blank_member(&self) -> bool {
+        let check = self.init_container_statuses.iter().find(|status| status.name == PEER_CHECK);
+        let end = check.and_then(|check| {
+            check.state.terminated.as_ref().or(check.last_state.terminated.as_ref())
+        });
+        end.is_some_and(|end| end.exit_code == BLANK_MEMBER)
+    }
+
     fn state(&self, broker: Option<&ContainerStatus>) -> PodState {
         if let Some(condition) = self.condition("PodScheduled", "False") {
             let message =
@@ -314,6 +333,10 @@ impl PodStatus {
         }
         if gate.is_some_and(|gate| gate.state.running.is_some()) {
             return PodState::HeldBack;
+        }
+        if self.is_blank_member() {
+            let reason = "its volume is blank, but the cluster still counts it as a member";
+            return PodState::Unstartable(reason.to_owned());
         }
 
         match broker {

@@ -89,6 +89,7 @@ fn ends_the_alarm_of_a_large_log(world: &mut World) {
     if world.has_version(KHEPRI) {
         world.set_field("/configuration", json!("quorum_queue.wal_max_size_bytes = 536870912"));
     } else {
+        world.profile["values"].as_object_mut().expect("values").remove("extraConfiguration");
         world.set_field("/configuration", json!("vm_memory_high_watermark.absolute = 300MB"));
     }
     world.set_field("/values/resources/limits", json!({"memory": "640Mi"}));
@@ -111,7 +112,7 @@ fn ends_the_alarm_of_a_large_log(world: &mut World) {
     drop(publisher);
 
     let finding = until_first(world, "MEM")["findings"][0].take();
-    assert!(finding["evidence"].to_string().contains("write-ahead log"), "{finding:#}");
+    assert!(finding["proof"].to_string().contains("write-ahead log"), "{finding:#}");
 
     // The first step ends the alarm.
     let pods = world.namespace.pods();

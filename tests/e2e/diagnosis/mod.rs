@@ -1,7 +1,8 @@
 //! What `status`, `doctor`, `logs`, `bundle` and the evidence report. The drill has the faults that
 //! have a way out.
 
-pub(crate) mod bundle;
+pub(crate) mod blank_volume;
+mod bundle;
 mod deprecated;
 mod evidence;
 mod full_volume;
@@ -19,6 +20,7 @@ pub(crate) fn tests() -> Vec<Test> {
         evidence::tests(),
         full_volume::tests(),
         replaced_volume::tests(),
+        blank_volume::tests(),
         long_stream::tests(),
         deprecated::tests(),
         logs::tests(),

@@ -76,6 +76,14 @@ pub(crate) fn is_held(pod: &Value) -> bool {
     pod.pointer("/status/initContainerStatuses/0/state/running").is_some()
 }
 
+/// Returns whether the built-in chart has refused to start a blank member.
+pub(crate) fn is_refused(pod: &Value) -> bool {
+    let statuses = pod["status"]["initContainerStatuses"].as_array().into_iter().flatten();
+    statuses
+        .filter(|status| status["name"] == "peer-check")
+        .any(|status| status["lastState"]["terminated"]["exitCode"] == 75)
+}
+
 /// A StatefulSet that was deleted without its pods, so that no pod that ends comes back.
 pub(crate) struct Removed(Value);
 

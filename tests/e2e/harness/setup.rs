@@ -41,6 +41,10 @@ impl Setup {
         Self { chart: Chart::Of(family), helm, tag: family.tag(), brokers }
     }
 
+    pub(crate) const fn with_tag(self, tag: &'static str) -> Self {
+        Self { tag, ..self }
+    }
+
     /// The probes of two public charts start RabbitMQ's CLI. Three such brokers keep half a core
     /// busy without any client.
     pub(crate) fn is_cheap_when_idle(self) -> bool {

@@ -67,6 +67,7 @@ fn lists_all_codes() {
     STREAM-COORDINATOR   the stream coordinator lacks its leader or a member
     VOLUME-REPLACED      a volume is younger than its cluster
     OTHER-DATA           a volume has the data of another node name
+    BLANK-VOLUME         a member of the cluster has a blank volume, and must be forgotten first
     EMPTY-BROKER         a broker with a blank volume accepts clients, but is not in the cluster
     METADATA-LOST        a failed upgrade to 4.3 removed the metadata from running brokers
     INCONSISTENT         a broker was reset or replaced, but another one still lists it as a member

@@ -1,6 +1,7 @@
 //! `mqctl doctor` and its output for users, programs and pipelines.
 
 mod alarms;
+mod blank_volume;
 pub mod causes;
 pub mod findings;
 mod force_boot_leftovers;

@@ -401,3 +401,20 @@ fn reports_a_malformed_statefulset() {
     let warnings = changed("StatefulSet", |set| set["spec"]["replicas"] = "three".into());
     assert!(matches!(warnings[..], [(ErrorCode::Admission, _)]), "{warnings:?}");
 }
+
+#[test]
+fn warns_if_a_blank_member_can_harm_its_peers() {
+    let with = |tag: &str, has_peer_check: bool| {
+        codes("StatefulSet", |set: &mut Value| {
+            let pod = &mut set["spec"]["template"]["spec"];
+            pod["containers"][0]["image"] = json!(format!("rabbitmq:{tag}"));
+            if !has_peer_check {
+                pod["initContainers"] = json!([]);
+            }
+        })
+    };
+
+    assert_eq!(with("4.2.5-management", false), [ErrorCode::BlankVolume]);
+    assert_eq!(with("4.2.5-management", true), []);
+    assert_eq!(with("4.2.7-management", false), []);
+}

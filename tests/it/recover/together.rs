@@ -184,20 +184,19 @@ fn one_blank_of_khepri(blank_pod: &str) -> World {
 fn starts_an_empty_khepri_member_after_the_majority() {
     let world = one_blank_of_khepri("prodmq-0");
     world.object("statefulset.prodmq", &stateful_set("OrderedReady", true));
-    let run = world.run(&AUTO).assert_exit(0);
+    let run = world.run(&[&AUTO[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
     let said: Vec<&str> = run.stderr.lines().map(str::trim_start).collect();
     let at = |words: &str| {
         said.iter()
             .position(|line| line.contains(words))
             .unwrap_or_else(|| panic!("{words}: {run}"))
     };
-    let offered = "start prodmq-1 and prodmq-2 together, then the others   classic queues of prodmq-0 come back empty";
+    let offered = "keep prodmq-1 and prodmq-2, forget prodmq-0, then let it rejoin";
     assert!(at(offered) < at("0.0s prodmq-0 held back"), "{run}");
     let served = at("0.0s clients are served by prodmq-1, prodmq-2");
-    assert!(
-        at("0.0s prodmq-0 held back") < served && served < at("0.0s the start gate is open"),
-        "{run}"
-    );
+    let forgotten = at("0.0s prodmq-0 forgotten");
+    assert!(at("0.0s prodmq-0 held back") < served && served < forgotten, "{run}");
+    assert!(forgotten < at("0.0s the start gate is open"), "{run}");
     assert!(!run.stderr.contains("released"), "nobody is forced: {run}");
 }
 
@@ -208,7 +207,7 @@ fn starts_an_empty_member_with_the_others_without_a_start_gate() {
         let mut set = stateful_set("Parallel", false);
         set["status"]["readyReplicas"] = json!(3);
         world.object("statefulset.prodmq", &set);
-        world.run(&AUTO)
+        world.run(&[&AUTO[..], &["--confirm", "prodmq"]].concat())
     };
     let between = without_gate("prodmq-1");
     assert!(

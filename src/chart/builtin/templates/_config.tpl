@@ -73,6 +73,13 @@ disk_free_limit.absolute = {{ min (div (include "mqctl-rabbitmq.bytes" .Values.s
 {{- end }}
 {{- end }}
 
+{{/* The node names of all brokers, one on each line, for peer-check. */}}
+{{- define "mqctl-rabbitmq.config.brokers" -}}
+{{- range $i := until (int .Values.replicas) -}}
+rabbit@{{ include "mqctl-rabbitmq.statefulSet" $ }}-{{ $i }}.{{ include "mqctl-rabbitmq.nodeDomain" $ }}
+{{ end -}}
+{{- end }}
+
 {{- define "mqctl-rabbitmq.config.plugins" -}}
 [{{ include "mqctl-rabbitmq.plugins" . }}].
 {{- end }}

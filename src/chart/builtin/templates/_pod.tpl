@@ -45,6 +45,7 @@ initContainers:
   {{- range .Values.initContainers }}
   {{- include "mqctl-rabbitmq.extraContainer" (list $ .) | nindent 2 }}
   {{- end }}
+  {{- include "mqctl-rabbitmq.peerCheck" . | nindent 2 }}
 containers:
   {{- include "mqctl-rabbitmq.broker" . | nindent 2 }}
   {{- range .Values.sidecars }}
@@ -94,6 +95,33 @@ volumes:
     - {name: scratch, mountPath: /tmp, subPath: tmp}
     # Not needed by the gate: a held pod shows the evidence on its volume.
     - {name: data, mountPath: /var/lib/rabbitmq, readOnly: true}
+{{- end }}
+
+{{/* Not a part of start-gate: a pod that waits here has passed the gate, and mqctl must recreate it to hold it back. */}}
+{{- define "mqctl-rabbitmq.peerCheck" -}}
+- name: peer-check
+  image: {{ include "mqctl-rabbitmq.image" . | quote }}
+  imagePullPolicy: {{ .Values.image.pullPolicy }}
+  command: [sh, /mqctl/scripts/peer-check.sh]
+  terminationMessagePolicy: FallbackToLogsOnError
+  env:
+    - {name: MQCTL_POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+    - {name: MQCTL_HOST, value: $(MQCTL_POD_NAME).{{ include "mqctl-rabbitmq.nodeDomain" . }}}
+    - {name: MQCTL_ERL_ARGS, value: +S 1:1 +sbwt none{{ include "mqctl-rabbitmq.distributionArguments" . }}}
+    - {name: HOME, value: /mqctl/home}
+    - {name: ERL_ZFLAGS, value: -args_file /mqctl/home/erl.args}
+  securityContext:
+    {{- toYaml .Values.securityContext | nindent 4 }}
+  resources:
+    {{- toYaml .Values.resources | nindent 4 }}
+  volumeMounts:
+    - {name: scripts, mountPath: /mqctl/scripts, readOnly: true}
+    - {name: home, mountPath: /mqctl/home, readOnly: true}
+    - {name: scratch, mountPath: /tmp, subPath: tmp}
+    - {name: data, mountPath: /var/lib/rabbitmq, readOnly: true}
+    {{- if (.Values.tls).betweenNodes }}
+    - {name: tls, mountPath: /mqctl/tls, readOnly: true}
+    {{- end }}
 {{- end }}
 
 {{- define "mqctl-rabbitmq.broker" -}}
@@ -206,6 +234,9 @@ volumes:
     name: {{ .Release.Name }}-config
     items:
       - {key: start-gate.sh, path: start-gate.sh}
+      - {key: peer-check.sh, path: peer-check.sh}
+      - {key: peer-check.erl, path: peer-check.erl}
+      - {key: brokers, path: brokers}
       - {key: pre-stop.sh, path: pre-stop.sh}
       - {key: pre-stop.erl, path: pre-stop.erl}
 # Made and removed by whoever holds pods back (mqctl, while it recovers): key `pods`, one pod name a line.

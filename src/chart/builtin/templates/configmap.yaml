@@ -16,7 +16,8 @@ data:
   {{- end }}
   enabled_plugins: |
     {{ include "mqctl-rabbitmq.config.plugins" . }}
-  {{- range list "start-gate.sh" "pre-stop.sh" "pre-stop.erl" }}
+  brokers: {{ include "mqctl-rabbitmq.config.brokers" . | quote }}
+  {{- range list "start-gate.sh" "peer-check.sh" "peer-check.erl" "pre-stop.sh" "pre-stop.erl" }}
   {{ . }}: |
     {{- $.Files.Get (printf "files/%s" .) | trimSuffix "\n" | nindent 4 }}
   {{- end }}

@@ -39,7 +39,7 @@ the service account, the configuration files, and the place of the data. */}}
 {{- $dns := pick $gate "image" "imagePullPolicy" "securityContext" "resources" -}}
 {{- $_ := merge $dns (dict "name" "await-dns" "command" (list "sh" "/mqctl/scripts/await-dns.sh" $name "$(MQCTL_POD_IP)")) -}}
 {{- $_ := merge $dns (dict "env" (slice $gate.env 0 2) "volumeMounts" (slice $gate.volumeMounts 0 1)) -}}
-{{- $_ := set $pod "initContainers" (append $pod.initContainers $dns) -}}
+{{- $_ := set $pod "initContainers" (concat (initial $pod.initContainers) (list $dns (last $pod.initContainers))) -}}
 
 {{- /* Only an empty context removes the operator's user id, which a platform that assigns ids rejects. */ -}}
 {{- if not (hasKey $pod.securityContext "runAsUser") }}{{ $_ := set $pod "securityContext" dict }}{{ end -}}

@@ -12,6 +12,7 @@ mod access;
 mod alarms;
 mod applications;
 mod backup;
+mod blank_volume;
 mod boot;
 mod broker;
 mod certificate;
@@ -78,6 +79,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Image, Several(image::pull_failed)),
     (Layer::Image, Release(image::withdrawn)),
     (Layer::Start, Release(certificate::unusable)),
+    (Layer::Start, Release(blank_volume::members)),
     (Layer::Start, Release(cookie::mismatch)),
     (Layer::Start, Broker(cookie::unusable_file)),
     (Layer::Start, Release(cookie::file_changed)),
@@ -107,6 +109,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     ),
     (Layer::Cluster, Release(cluster::metadata_lost)),
     (Layer::Cluster, Release(cluster::split)),
+    (Layer::Cluster, Release(blank_volume::unguarded)),
     (Layer::Broker, Several(alarms::raised)),
     (Layer::Broker, Several(broker::memory)),
     (Layer::Broker, Several(queues::queues)),

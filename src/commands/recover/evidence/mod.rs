@@ -285,7 +285,7 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    fn from_nodes(nodes: &[BrokerEvidence]) -> Self {
+    pub(super) fn from_nodes(nodes: &[BrokerEvidence]) -> Self {
         let readings = nodes.iter().filter_map(|node| node.reading.as_ref());
 
         let mut members: BTreeSet<String> =

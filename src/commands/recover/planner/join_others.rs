@@ -31,6 +31,7 @@ impl Recovery<'_> {
         if self.uses_force_boot() {
             steps.extend(self.remove_force_boot());
         }
+        steps.extend(self.join_first_ordinal());
         steps.push(self.all_ready());
 
         // The lost members get their copies of the messages again.
@@ -64,6 +65,23 @@ impl Recovery<'_> {
         let wait = Step::reads(format!("clients are served by {names} too"), "")
             .wait(Condition::Ready(with_data));
         vec![start, wait]
+    }
+
+    /// Since RabbitMQ 4.1, Kubernetes peer discovery lets a blank first pod begin its own cluster.
+    fn join_first_ordinal(&self) -> Option<Step> {
+        let pod = &self.names.pods[0];
+        let is_forgotten =
+            self.input.strategy == Strategy::Forget && self.details.lost.contains(pod);
+        if !is_forgotten || !self.is_on_khepri() {
+            return None;
+        }
+
+        let peer = self.evidence.name_of(self.serving_pod());
+        let step = Step::changes(format!("join {pod} to the cluster"), "if it has started alone")
+            .wait(Condition::Booted(vec![pod.clone()]))
+            .repeat(membership::join(self.target, pod, &peer))
+            .done(format!("{pod} has joined"));
+        Some(step)
     }
 
     /// The pod of a broker that serves clients now, or will after the first half of the recovery.

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::evidence::BrokerEvidence;
 use super::evidence::Evidence;
+use super::evidence::broker_reading::MetadataStore;
 use super::queues::check::{CountMessages, WaitForQueueLeaders};
 use super::queues::repair::RestoreMembers;
 use super::strategy::{Strategy, StrategyDetails};
@@ -154,6 +155,7 @@ impl<'a> Recovery<'a> {
             if !self.still_lost().is_empty() {
                 steps.push(self.save_progress());
                 steps.push(self.hold_back_lost_pods());
+                steps.extend(self.lacks_majority().then(|| self.boot_standalone()));
             }
             steps.extend(self.repair_volumes()?);
         } else {
@@ -315,6 +317,20 @@ impl Recovery<'_> {
 
     fn ordinal(&self, pod: &str) -> Option<usize> {
         self.names.pods.iter().position(|known| known == pod)
+    }
+
+    fn is_on_khepri(&self) -> bool {
+        self.evidence.readings().any(|reading| reading.store == MetadataStore::Khepri)
+    }
+
+    /// Whether the broker that is to continue alone runs, but still counts the lost members.
+    fn lacks_majority(&self) -> bool {
+        let is_counted = |pod: &String| {
+            self.evidence.known_as_member_by(pod).is_some_and(|peers| !peers.is_empty())
+        };
+        self.input.strategy == Strategy::KhepriStandalone
+            && self.still_lost() == self.details.lost
+            && self.details.lost.iter().all(is_counted)
     }
 
     fn serves_clients(&self, pod: &str) -> bool {

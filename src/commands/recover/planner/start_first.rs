@@ -52,6 +52,7 @@ impl Recovery<'_> {
         let start = match self.input.strategy {
             // A majority of Khepri members boots by itself.
             Strategy::Together => return Ok(vec![self.first_ready()]),
+            Strategy::Forget if self.is_on_khepri() => return Ok(vec![self.first_ready()]),
             Strategy::KhepriStandalone => self.boot_standalone(),
             Strategy::ForceBoot => match self.input.force_boot_method {
                 ForceBootMethod::Live => self.release_waiting_broker(Impact::Destructive),
@@ -90,7 +91,7 @@ impl Recovery<'_> {
 
     /// Returns the step that lets one Khepri member continue alone. The command is repeated until
     /// it succeeds: if it comes too early, it fails and does no harm.
-    fn boot_standalone(&self) -> Step {
+    pub(super) fn boot_standalone(&self) -> Step {
         let pod = self.first_pod();
         let detail = "rabbitmqctl force_standalone_khepri_boot, repeated until it succeeds";
         Step::destroys(format!("{pod} goes on alone"), detail)

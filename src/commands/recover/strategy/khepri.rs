@@ -1,6 +1,12 @@
-//! The strategies for stopped brokers on Khepri: any majority of the volumes boots by itself.
+//! The strategies on Khepri: any majority of the volumes boots by itself.
+//!
+//! A member with a blank volume must be forgotten before it starts. Otherwise it can crash the
+//! metadata store of a healthy peer (seen with 4.2.5), or fail at each start (seen with 4.3.6).
 
-use super::{Evaluation, NO_LOSS, NOTHING_DAMAGED, Strategy, StrategyDetails, details_without};
+use super::{
+    Evaluation, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Strategy, StrategyDetails, details_without,
+    loss_of_queues, replace,
+};
 use crate::commands::recover::evidence::broker_reading::{BrokerReading, MetadataStore};
 use crate::commands::recover::evidence::{BrokerEvidence, Evidence, Quorum};
 
@@ -13,7 +19,7 @@ pub(super) fn evaluate(
     match strategy {
         Strategy::Together => together(evidence, quorum),
         Strategy::NewestFirst => Err("on Khepri the order does not matter".to_owned()),
-        Strategy::Forget => Err("on Khepri a blank member rejoins by itself".to_owned()),
+        Strategy::Forget => forget(evidence, quorum),
         Strategy::ForceBoot => {
             let instead = if quorum.majority() {
                 ": use `together`"
@@ -25,9 +31,53 @@ pub(super) fn evaluate(
             Err(format!("on Khepri a force boot has no effect{instead}"))
         }
         Strategy::KhepriStandalone => standalone(evidence, quorum, requested_pod),
-        Strategy::Replace => super::replace::evaluate(evidence, requested_pod),
+        Strategy::Replace => replace::evaluate(evidence, requested_pod),
         Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
     }
+}
+
+/// Evaluates a strategy while some brokers run, and other members have blank volumes.
+pub(super) fn with_running_brokers(
+    strategy: Strategy,
+    evidence: &Evidence,
+    running: &[String],
+) -> Evaluation {
+    let quorum = Quorum::from_nodes(&evidence.nodes);
+    let blank = blank_members(evidence);
+    let has_leader = 2 * running.len() > quorum.members.len();
+    let may_have_majority = quorum.majority() || evidence.unknown().next().is_some();
+
+    match strategy {
+        // No member can be forgotten until enough brokers with data run.
+        Strategy::Together if !has_leader && may_have_majority => {
+            Ok((StrategyDetails::default(), rejoin_warning(&blank)))
+        }
+        Strategy::Together => Err(format!(
+            "the volume of {} is blank: the cluster must forget it before it starts",
+            blank.join(", ")
+        )),
+        Strategy::Forget if !has_leader => {
+            Err("the brokers that run are not a majority".to_owned())
+        }
+        Strategy::Forget if replace::evaluate(evidence, None).is_ok() => {
+            Err("all other brokers run: use `replace`".to_owned())
+        }
+        Strategy::Forget => {
+            Ok((details_without(evidence, running.to_vec(), &blank), loss_of_queues(&blank)))
+        }
+        _ => evaluate(strategy, evidence, &quorum, None),
+    }
+}
+
+fn forget(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
+    let blank = blank_members(evidence);
+    if blank.is_empty() {
+        return Err(NOTHING_LOST.to_owned());
+    }
+    if !quorum.majority() {
+        return Err("only a majority of the volumes can forget a member".to_owned());
+    }
+    Ok((details_without(evidence, quorum.with_data.clone(), &blank), loss_of_queues(&blank)))
 }
 
 /// Starts the majority first if any volume is blank. A blank broker that boots before the others
@@ -73,7 +123,7 @@ fn standalone(evidence: &Evidence, quorum: &Quorum, requested_pod: Option<&str>)
     Ok((details_without(evidence, vec![survivor.clone()], &lost), risk))
 }
 
-/// Returns the members of a Khepri cluster that have blank volumes. They rejoin by themselves.
+/// Returns the members of a Khepri cluster that have blank volumes.
 pub(super) fn blank_members(evidence: &Evidence) -> Vec<String> {
     if !evidence.readings().any(|reading| reading.store == MetadataStore::Khepri) {
         return Vec::new();
@@ -94,7 +144,7 @@ fn is_stopped_and_blank(node: &BrokerEvidence) -> bool {
 /// but not the messages of classic queues.
 /// Source: RabbitMQ documentation, Clustering Guide, "What is Replicated?"; seen with 4.0.5 and
 /// 4.3.6.
-pub(super) fn rejoin_warning(blank: &[String]) -> String {
+fn rejoin_warning(blank: &[String]) -> String {
     if blank.is_empty() {
         NO_LOSS.to_owned()
     } else {

@@ -108,7 +108,11 @@ pub fn evaluate(
 /// Returns the least harmful strategy that is allowed. A force boot is never recommended: the user
 /// has to request it.
 pub fn recommended(options: &[StrategyOption]) -> Option<&StrategyOption> {
-    options.iter().find(|option| option.details.is_ok() && option.strategy != Strategy::ForceBoot)
+    let allowed = || options.iter().filter(|option| option.details.is_ok());
+
+    // Forgetting a blank member deletes its empty queues, but its mere start can empty full ones.
+    let forget = allowed().find(|option| option.strategy == Strategy::Forget);
+    forget.or_else(|| allowed().find(|option| option.strategy != Strategy::ForceBoot))
 }
 
 /// Returns whether a member that was lost when the recovery began has rejoined, with data from the
@@ -188,15 +192,17 @@ fn only_repair(strategy: Strategy, evidence: &Evidence, refusal: &str) -> Evalua
 /// Evaluates a strategy while some brokers serve clients. The others copy the data from them when
 /// they start. Only a lost volume needs more than a start.
 fn with_running_brokers(strategy: Strategy, evidence: &Evidence, running: &[String]) -> Evaluation {
-    // On Khepri, members with blank volumes rejoin by themselves.
+    if !khepri::blank_members(evidence).is_empty() {
+        return khepri::with_running_brokers(strategy, evidence, running);
+    }
+
     let members = members_of_mnesia(evidence);
     let lost =
         evidence.pods_where(|node| !node.runs && node.is_blank() && members.contains(&&node.pod));
 
     match strategy {
         Strategy::Together if lost.is_empty() => {
-            let risk = khepri::rejoin_warning(&khepri::blank_members(evidence));
-            Ok((StrategyDetails::default(), with_unread_volumes(evidence, risk)))
+            Ok((StrategyDetails::default(), with_unread_volumes(evidence, NO_LOSS.to_owned())))
         }
         Strategy::Together => Err(blank_volume_refusal(&lost)),
         Strategy::Forget if lost.is_empty() => Err(NOTHING_LOST.to_owned()),

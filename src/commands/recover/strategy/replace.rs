@@ -1,13 +1,14 @@
 //! The strategy that gives up the data of one broker while all others run.
 
-use super::{Evaluation, Strategy, StrategyDetails, StrategyOption, loss_of_queues};
+use super::{Evaluation, Strategy, StrategyDetails, StrategyOption, khepri, loss_of_queues};
 use crate::chart::ResourceNames;
 use crate::commands::recover::evidence::Evidence;
 use crate::release::state::{ClusterState, PodState};
 
 pub(super) fn evaluate(evidence: &Evidence, requested_pod: Option<&str>) -> Evaluation {
     let damaged = evidence.damaged_files().next().map(|(pod, _)| pod);
-    let Some(pod) = requested_pod.or(damaged) else {
+    let blank = khepri::blank_members(evidence);
+    let Some(pod) = requested_pod.or(damaged).or(blank.first().map(String::as_str)) else {
         return Err("name the broker whose data is given up with --broker".to_owned());
     };
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::{CLOUDPIRATES, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
+use super::{CLOUDPIRATES, CUSTOM, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
+use crate::harness::environment::KHEPRI;
 use crate::harness::findings::{DOCTOR, until_first};
 use crate::harness::nodes::SilentNode;
 use crate::harness::outage::{eval, halt};
@@ -27,10 +28,19 @@ pub(super) fn rows() -> Vec<Fault> {
             evidence: &["the stream coordinator does not run on mq-1"],
             lost_volumes: &[1],
             ..Fault::new(
-                "a blank broker joins by itself, Khepri",
-                ON_KHEPRI,
+                "a blank broker joins by itself, custom chart on Khepri",
+                CUSTOM.with_tag(KHEPRI),
                 |release| lose_volume(release, 1),
                 "STREAM-COORDINATOR",
+            )
+        },
+        Fault {
+            lost_volumes: &[1],
+            ..Fault::new(
+                "a blank broker is held back, Khepri",
+                ON_KHEPRI,
+                |release| lose_volume(release, 1),
+                "BLANK-VOLUME",
             )
         },
         Fault {

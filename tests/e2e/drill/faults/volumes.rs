@@ -4,7 +4,7 @@ use super::{BITNAMI, Fault, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
 use crate::drill::remedies;
 use crate::harness::environment::{KHEPRI, image};
-use crate::harness::outage::{BOOT, PODS, Removed, cut, halt, hold, is_held};
+use crate::harness::outage::{BOOT, PODS, Removed, cut, halt, hold, is_held, is_refused};
 use crate::harness::world::{NAME, World};
 
 pub(super) fn rows() -> Vec<Fault> {
@@ -26,7 +26,7 @@ pub(super) fn rows() -> Vec<Fault> {
                 "a volume is lost while the others run",
                 ON_MNESIA,
                 lost_beside_running,
-                "EMPTY-BROKER",
+                "BLANK-VOLUME",
             )
         },
         Fault {
@@ -51,7 +51,7 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("forget is killed after each step", ON_MNESIA, one_is_lost, "BOOT-MNESIA")
         },
         Fault {
-            says: &["together, then the others"],
+            says: &[" forgotten"],
             lost_volumes: &[2],
             ..Fault::new("one volume is lost, Khepri", ON_KHEPRI, one_is_lost, "KHEPRI-LEADER")
         },
@@ -65,13 +65,31 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            evidence: &["brokers that started as an empty cluster"],
             lost_volumes: &[1, 2],
             ..Fault::new(
-                "two empty brokers serve clients, Khepri",
+                "two blank brokers start with the third, Khepri",
                 ON_KHEPRI,
-                two_start_empty,
-                "EMPTY-BROKER",
+                |release| restart_with_two_blank(release, &PODS),
+                "BLANK-VOLUME",
+            )
+        },
+        Fault {
+            lost_volumes: &[1, 2],
+            ..Fault::new(
+                "two volumes are lost while the third broker runs, Khepri",
+                ON_KHEPRI,
+                |release| restart_with_two_blank(release, &PODS[1..]),
+                "BLANK-VOLUME",
+            )
+        },
+        Fault {
+            says: &[" forgotten"],
+            lost_volumes: &[0],
+            ..Fault::new(
+                "the first volume is lost, operator on Khepri",
+                OPERATOR.with_tag(KHEPRI),
+                newest_is_lost,
+                "RECOVERY",
             )
         },
     ]
@@ -126,20 +144,18 @@ fn newest_is_lost(release: &mut Release) {
     });
 }
 
-/// The others do not let the blank broker join, so it starts as a cluster of its own behind the
-/// same Service.
 fn lost_beside_running(release: &mut Release) {
     delete_claims(&release.world, &[2]);
     halt(&release.world, &["mq-2"]);
 }
 
-fn two_start_empty(release: &mut Release) {
+fn restart_with_two_blank(release: &mut Release, pods: &[&str]) {
     let world = &release.world;
     delete_claims(world, &[1, 2]);
-    halt(world, &PODS);
+    halt(world, pods);
 
-    world.namespace.until("the empty brokers are ready", 2 * BOOT, |namespace| {
-        namespace.object("statefulset", NAME)["status"]["readyReplicas"] == 2
+    world.namespace.until("both blank brokers are refused", BOOT, |namespace| {
+        PODS[1..].iter().all(|pod| is_refused(&namespace.object("pod", pod)))
     });
 }
 

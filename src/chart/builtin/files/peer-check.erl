@@ -1,0 +1,102 @@
+%% Asks the peers of a broker with a blank volume whether they count it as a member of their cluster.
+%%
+%% peer-check.sh runs this with escript. The exit code is 0 if they don't, 10 if they do, and 11 if that remains unknown.
+-module('peer-check').
+
+-export([main/1]).
+
+%% How long to wait for peers that don't answer. After a full shutdown, they start at the same time as this pod.
+-define(PATIENCE_SECONDS,  120).
+-define(CALL_MILLISECONDS, 10000).
+
+
+-spec main([string()]) -> no_return().
+main([Base, Broker | Peers]) ->
+    register(peer_check, self()),
+    Deadline = erlang:monotonic_time(second) + ?PATIENCE_SECONDS,
+    Decide = fun() -> peer_check ! decide(Base, list_to_atom(Broker), lists:map(fun list_to_atom/1, Peers), Deadline) end,
+    spawn_link(Decide),
+
+    %% The verdict may also come from the check of a peer.
+    receive
+        new -> halt(0);
+        member -> halt(10);
+        unknown -> halt(11)
+    end.
+
+
+decide(Base, Broker, Peers, Deadline) ->
+    Answers = [ ask(Base, Broker, Peer) || Peer <- Peers ],
+    IsLate = erlang:monotonic_time(second) > Deadline,
+
+    case {lists:member(member, Answers), lists:member(not_member, Answers), lists:usort(Answers)} of
+        {true, _, _} ->
+            member;
+        {_, true, _} ->
+            new;
+        {_, _, [blank]} ->
+            %% A first installation. Tell the waiting peers, because this pod won't answer them until its broker is up.
+            rpc:multicall(lists:map(fun check_of/1, Peers), erlang, send, [peer_check, new], 2000),
+            new;
+        _ when IsLate ->
+            unknown;
+        _ ->
+            timer:sleep(1000),
+            decide(Base, Broker, Peers, Deadline)
+    end.
+
+
+%% Only a broker that has booted can rule out a membership. One that is still booting may not have read its metadata yet.
+ask(Base, Broker, Peer) ->
+    case net_kernel:connect_node(Peer) of
+        true ->
+            IsRunning = call(Peer, rabbit, is_running, []),
+            %% RabbitMQ writes this file during each boot, after it has joined its cluster.
+            HasBooted = call(Peer, filelib, is_file, [filename:join([Base, Peer, "rabbit_serial"])]),
+            Members = members(Peer),
+            case lists:member(Broker, Members) of
+                true -> member;
+                false when IsRunning =:= true, Members =/= [] -> not_member;
+                false when HasBooted =:= false -> blank;
+                false -> unknown
+            end;
+        _ ->
+            case net_kernel:connect_node(check_of(Peer)) of
+                true -> blank;
+                _ -> unknown
+            end
+    end.
+
+
+%% Reads the metadata stores directly. RabbitMQ's own functions depend on feature flags, which a booting broker lacks.
+members(Peer) ->
+    case call(Peer, mnesia, system_info, [is_running]) of
+        yes -> members_in_mnesia(Peer);
+        _ -> members_in_khepri(Peer)
+    end.
+
+
+%% Mnesia may also run beside Khepri, with no member but itself.
+members_in_mnesia(Peer) ->
+    case call(Peer, mnesia, system_info, [db_nodes]) of
+        [Peer] -> [Peer | members_in_khepri(Peer)];
+        Members when is_list(Members) -> Members;
+        _ -> []
+    end.
+
+
+members_in_khepri(Peer) ->
+    case call(Peer, ra, members, [{local, {rabbitmq_metadata, Peer}}]) of
+        {ok, Servers, _Leader} -> [ Member || {_, Member} <- Servers ];
+        _ -> []
+    end.
+
+
+%% The Erlang node that runs this module in the pod of a peer.
+check_of(Peer) ->
+    [_, Host] = string:split(atom_to_list(Peer), "@"),
+    list_to_atom("peer-check@" ++ Host).
+
+
+call(Node, Module, Function, Arguments) ->
+    rpc:call(Node, Module, Function, Arguments, ?CALL_MILLISECONDS).

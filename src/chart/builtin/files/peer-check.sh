@@ -1,0 +1,41 @@
+#!/bin/sh
+# peer-check.sh: keeps a broker with a blank volume from starting while the cluster still counts it as a member.
+# Such a broker has forgotten its Raft votes and its log. When it meets its peers, it can crash their metadata store, and
+# RabbitMQ before 4.2.7 then deletes the messages of their classic queues. It is safe once the cluster has forgotten it.
+set -eu
+scripts=/mqctl/scripts
+base=/var/lib/rabbitmq/mnesia
+refused=/tmp/peer-check-refused
+
+# As process 1, a shell ignores SIGTERM unless it has a trap.
+trap 'exit 143' TERM INT
+
+# mqctl recognizes the exit code.
+refuse() {
+  touch "$refused"
+  echo "peer-check: the volume of $MQCTL_POD_NAME is blank, but the cluster still counts it as a member; run \`mqctl doctor\`" >&2
+  exit 75
+}
+
+broker=rabbit@$MQCTL_HOST
+if [ -d "$base/$broker" ] && [ -n "$(ls -A "$base/$broker")" ]; then exit 0; fi
+
+peers=$(grep -vxF -- "$broker" "$scripts/brokers" || true)
+if [ -z "$peers" ]; then exit 0; fi
+
+# The trap doesn't run while a command is in the foreground.
+# shellcheck disable=SC2086 # one argument for each peer
+ERL_FLAGS="-name peer-check@$MQCTL_HOST -hidden $MQCTL_ERL_ARGS" escript "$scripts/peer-check.erl" "$base" "$broker" $peers &
+verdict=0
+wait $! || verdict=$?
+
+case $verdict in
+  0) echo "peer-check: $MQCTL_POD_NAME starts as a new broker" ;;
+  10) refuse ;;
+  11)
+    # A service mesh may cut init containers off, so silence must not block a first installation forever.
+    if [ -e "$refused" ]; then refuse; fi
+    echo "peer-check: not all peers have answered; $MQCTL_POD_NAME starts as a new broker"
+    ;;
+  *) exit "$verdict" ;;
+esac
