@@ -3,7 +3,7 @@
 //!
 //! mqctl sends the source of the modules with each call, and the broker interprets it. So the same
 //! text runs on every version of Erlang, and nothing stays in the broker. `call.sh` is the part
-//! that runs in the container.
+//! that runs in the container, and `mqctl_limits.erl` bounds the memory and the time of every call.
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,8 +23,8 @@ use crate::system::process::{CommandOutput, CommandSpec, Stdin, StdinPart, Stdin
 
 static MODULES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/src/rabbitmq/erlang");
 
-/// Defines the shell function `call_broker`.
-pub(crate) const SCRIPT: &str = include_str!("call.sh");
+/// Defines the shell functions `while_mqctl_waits` and `call_broker`.
+const SCRIPT: &str = include_str!("call.sh");
 
 // The exit codes of `call.sh`.
 const UNREACHABLE: i32 = 69;
@@ -146,6 +146,62 @@ impl Function {
         self.into()
     }
 
+    /// Whether the broker may kill the function at any point. A function that changes something
+    /// stops only where it calls `mqctl_limits:safe_point`.
+    fn is_read(self) -> bool {
+        match self {
+            Self::ReadStatus
+            | Self::ListQueues
+            | Self::ListClients
+            | Self::SampleTraffic
+            | Self::DiscloseCredentials
+            | Self::ListOpenUsers
+            | Self::LogInOverTls
+            | Self::ReadUsers
+            | Self::FindQueues
+            | Self::PeekMessages
+            | Self::ExportDefinitions
+            | Self::ReadInventory
+            | Self::DescribeData
+            | Self::CountMessages
+            | Self::ListDeadLetterRisks
+            | Self::ReadContents
+            | Self::SampleActivity
+            | Self::ReadEvidence
+            | Self::AwaitDispensable
+            | Self::RequireForgotten => true,
+
+            Self::CloseConnections
+            | Self::ChangePassword
+            | Self::WriteUsers
+            | Self::DeleteUsers
+            | Self::PurgeQueue
+            | Self::MoveMessages
+            | Self::ImportDefinitions
+            | Self::FindRefusedDefinition
+            | Self::DeleteDefinitions
+            | Self::CreateMigrationUser
+            | Self::DeleteMigrationUser
+            | Self::CreateShovels
+            | Self::DeleteShovels
+            | Self::DisconnectClients
+            | Self::StopBroker
+            | Self::StartBroker
+            | Self::AwaitLeaders
+            | Self::PlaceMembers
+            | Self::LeaveCluster
+            | Self::ForgetBroker
+            | Self::JoinCluster
+            | Self::ShrinkStreams
+            | Self::VerifyStreams
+            | Self::RepairQueues
+            | Self::ForceLoad
+            | Self::ShrinkQuorumQueues
+            | Self::RegisterProjections
+            | Self::WriteToKhepri => false,
+        }
+    }
+
     /// `input` must be a JSON object. The call has a time limit of 25 seconds.
     pub fn with(self, input: Value) -> Call {
         Call { function: self, input, hidden: Vec::new(), limit: Duration::from_secs(25) }
@@ -175,7 +231,8 @@ impl Call {
         self
     }
 
-    /// After this time mqctl stops waiting. The function goes on in the broker.
+    /// After this time mqctl stops waiting. A read then ends, and a change stops at its next safe
+    /// point.
     #[must_use]
     pub fn within(mut self, limit: Duration) -> Self {
         self.limit = limit;
@@ -186,8 +243,7 @@ impl Call {
     pub fn on(&self, target: &Target, pod: &str) -> CommandSpec {
         // The script ignores its argument, which tells the reader of a plan what the command does.
         let shell = ["sh", "-s", self.function.name()];
-        let stdin =
-            [vec![StdinPart::hidden("script", SCRIPT.to_owned())], self.shell_line(pod)].concat();
+        let stdin = script(self.shell_line(pod));
 
         // The script first waits up to 8 seconds for a sign of life.
         kubectl::exec_with_input(target, pod, &shell, stdin)
@@ -199,16 +255,20 @@ impl Call {
         Op::in_pod(self.on(target, pod))
     }
 
-    /// A line for a script in this pod that begins with [`SCRIPT`].
+    /// A line for a [`script`] that runs in this pod.
     pub(crate) fn shell_line(&self, pod: &str) -> Vec<StdinPart> {
         let name = self.function.name();
+        let seconds = self.limit.as_secs();
+        let kind = if self.function.is_read() { "read" } else { "change" };
+        let limits = format!("#{{kind => {kind}, seconds => {seconds}, lifeline => Lifeline}}");
+
         vec![
-            StdinPart::Text(format!("call_broker {} '", self.limit.as_secs())),
+            StdinPart::Text(format!("call_broker {seconds} '")),
             StdinPart::Source(Arc::new(Interpreter {
                 functions: vec!["mqctl_request:answer", name],
             })),
             StdinPart::Text(within_single_quotes(&format!(
-                ", Call('mqctl_request:answer', [Call, '{name}', \"{pod}\", <<"
+                ", Call('mqctl_request:answer', [Call, '{name}', \"{pod}\", {limits}, <<"
             ))),
             StdinPart::Compressed(self.json()),
             StdinPart::Text(">>]).'\n".to_owned()),
@@ -229,6 +289,14 @@ impl Call {
         parts.push(StdinPart::Text("}".to_owned()));
         Stdin(parts)
     }
+}
+
+/// The input for `sh -s` that runs these commands, among which are [`Call::shell_line`]s.
+pub(crate) fn script(commands: Vec<StdinPart>) -> Vec<StdinPart> {
+    let start =
+        [StdinPart::hidden("script", SCRIPT.to_owned()), StdinPart::Text("main() {\n".into())];
+    let end = [StdinPart::Text("}\nwhile_mqctl_waits main\n".into()), StdinPart::KeepOpen];
+    start.into_iter().chain(commands).chain(end).collect()
 }
 
 /// An Erlang expression in one line that binds `Call`, which calls these functions. It stands in

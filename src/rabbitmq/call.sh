@@ -1,12 +1,33 @@
 # shellcheck shell=sh
 # Runs in a broker's container. Everything travels over standard input, because an expression may contain a password.
 
-# Evaluates an expression that prints an answer of `mqctl_request`, and passes that answer on.
+# Runs a command and exits with its status. mqctl keeps standard input open while it waits, because Kubernetes gives a
+# container no other sign that a client has gone. `cat` ends with that input, and `mqctl_limits` in the broker watches it.
+# This must be the last line of a script, or `cat` would read the rest.
+while_mqctl_waits() { # COMMAND
+  { cat <&3 >/dev/null 2>&1 & } 3<&0
+  lifeline=$!
+  ("$1") </dev/null
+  status=$?
+
+  # The first process of a container may not reap orphans.
+  { kill -KILL "$lifeline"; wait "$lifeline"; } 2>/dev/null
+  exit "$status"
+}
+
+# Evaluates an expression that prints an answer of `mqctl_request`, and passes that answer on as `mqctl JSON`.
 # Exit codes: 70 if the function has failed, 69 if the broker cannot be reached, 124 if it does not answer in time.
 call_broker() { # SECONDS EXPRESSION
-  output=$(evaluate "$1" "$2" 2>&1)
+  output=$(evaluate "$1" "Lifeline = $lifeline, $2" 2>&1)
   status=$?
-  if printf '%s\n' "$output" | grep '^mqctl '; then return 0; fi
+
+  result=$(printf '%s\n' "$output" | sed -n 's/^mqctl-result //p')
+  if [ -n "$result" ]; then
+    printf 'mqctl '
+    printf '%s\n' "$result" | base64 -d
+    echo
+    return 0
+  fi
 
   failure=$(printf '%s\n' "$output" | sed -n 's/^mqctl-failure //p')
   if [ -n "$failure" ]; then
@@ -14,7 +35,13 @@ call_broker() { # SECONDS EXPRESSION
     return 70
   fi
 
-  case $status in 124 | 137 | 143) return 124 ;; esac
+  case $status in
+    124 | 137 | 143)
+      echo 'Error: the broker did not answer in time' >&2
+      return 124
+      ;;
+  esac
+
   # Only the first line, because the rest may quote the expression.
   reason=$(printf '%s\n' "$output" | grep -v -e '^$' -e '^Error:$' -e 'support is deprecated' | head -n 1 | cut -c 1-300)
   printf 'Error: %s\n' "${reason#Error: }" >&2

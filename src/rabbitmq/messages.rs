@@ -79,10 +79,13 @@ pub(crate) struct PurgeResult {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct MoveResult {
     pub(crate) moved: u64,
     pub(crate) obstacle: Option<Obstacle>,
     pub(crate) left: Option<Depth>,
+    /// The size of the broker in bytes, near which the next call should keep it.
+    pub(crate) memory_baseline: Option<u64>,
 }
 
 /// Why the next message cannot move, with the name of the queue that is concerned.

@@ -42,13 +42,25 @@ a_zero_byte_reaches_no_command_line_test() ->
 
 deep_headers_are_cut_test() ->
     Nest = fun(_, Inner) -> [{<<"h">>, table, Inner}] end,
-    Headers = call('mqctl_message:field_to_json', [table, lists:foldl(Nest, [], lists:seq(1, 200)), 2]),
+    {Headers, _} = call('mqctl_message:field_to_json', [table, lists:foldl(Nest, [], lists:seq(1, 200)), 2, 1000]),
     ?assertEqual(#{<<"h">> => #{<<"h">> => <<"...">>}}, Headers).
 
 
-json_becomes_ascii_test() ->
-    Escaped = call('mqctl_text:escape_json', [<<"[\"é\",\"a😀b\"]"/utf8>>]),
-    ?assertEqual(<<"[\"\\u00e9\",\"a\\ud83d\\ude00b\"]">>, iolist_to_binary(Escaped)).
+large_headers_are_truncated_and_hide_no_small_ones_test() ->
+    Small = {<<"tenant">>, longstr, <<"shop">>},
+    Large = [{longstr, binary:copy(<<255, 1>>, 60000)}, {array, lists:duplicate(100000, {void, undefined})}],
+    [ begin
+          Json = call('mqctl_message:headers_to_json', [[{<<"a">>, Type, Value}, Small], 1000]),
+          ?assertMatch(#{<<"a">> := _, <<"tenant">> := <<"shop">>}, Json),
+          ?assert(erlang:external_size(Json) < 4000)
+      end || {Type, Value} <- Large ].
+
+
+long_text_is_truncated_and_stays_distinct_test() ->
+    Long = binary:copy(<<"é"/utf8>>, 60000),
+    [One, Other] = [ call('mqctl_text:from_bytes', [<<"a", Long/binary, Last>>]) || Last <- "12" ],
+    ?assertMatch({match, _}, re:run(One, <<"^aé{511}[.]{3} \\(120002 bytes, "/utf8>>, [unicode])),
+    ?assertNotEqual(One, Other).
 
 
 an_exception_tells_no_values_test() ->
@@ -110,3 +122,52 @@ null_selects_every_client_test() ->
 
 the_ordinal_ends_the_name_of_the_pod_test() ->
     ?assertEqual(12, call('mqctl_members:ordinal', ['rabbit@mq-2-12.mq-headless.team-3.svc'])).
+
+
+limited(Work, Limits) ->
+    Usual = #{kind => read, seconds => 4, bytes => 32 bsl 20, lifeline => list_to_integer(os:getpid())},
+    call('mqctl_limits:run', [Work, maps:merge(Usual, Limits)]).
+
+
+%% Keeps the term alive until the process is killed.
+hold(Term) ->
+    receive
+        release -> Term
+    end.
+
+
+a_read_cannot_fill_the_memory_test_() ->
+    Heap = fun() -> hold(lists:seq(1, 3000000)) end,
+    Binaries = fun() -> hold([ binary:copy(<<0>>, 1 bsl 20) || _ <- lists:seq(1, 40) ]) end,
+    Children = fun() -> hold([ spawn(fun() -> hold(binary:copy(<<0>>, 10 bsl 20)) end) || _ <- lists:seq(1, 4) ]) end,
+    Failure = {failed, <<"stopped to protect the broker: the request needs more than 32Mi of its memory">>},
+    [ ?_assertEqual(Failure, limited(Work, #{})) || Work <- [Heap, Binaries, Children] ].
+
+
+binaries_that_the_broker_had_before_do_not_count_test() ->
+    Shared = binary:copy(<<0>>, 40 bsl 20),
+    ?assertEqual({ok, 40 bsl 20}, limited(fun() -> timer:sleep(200), byte_size(Shared) end, #{})).
+
+
+a_read_ends_at_its_time_limit_with_all_its_processes_test() ->
+    Test = self(),
+    Work = fun() -> spawn(fun() -> Test ! {grandchild, spawn(timer, sleep, [infinity])} end), hold(ok) end,
+    ?assertMatch({failed, <<"stopped to protect the broker: the request takes", _/binary>>}, limited(Work, #{seconds => 0.5})),
+    receive
+        {grandchild, Pid} -> ?assertNot(is_process_alive(Pid))
+    end.
+
+
+a_read_ends_with_its_lifeline_and_no_call_begins_without_one_test() ->
+    Cat = open_port({spawn, "cat"}, []),
+    {os_pid, Lifeline} = erlang:port_info(Cat, os_pid),
+    Failure = {failed, <<"stopped because mqctl is no longer waiting for the answer">>},
+    ?assertEqual(Failure, limited(fun() -> hold(port_close(Cat)) end, #{lifeline => Lifeline})),
+    ?assertEqual(Failure, limited(fun() -> changed end, #{lifeline => Lifeline, kind => change})).
+
+
+a_change_stops_only_at_a_safe_point_test() ->
+    Test = self(),
+    Work = fun() -> timer:sleep(1000), Test ! reached_safe_point, call('mqctl_limits:safe_point', []) end,
+    ?assertMatch({failed, <<"stopped to protect", _/binary>>}, limited(Work, #{kind => change, seconds => 0})),
+    ?assertEqual(ok, receive reached_safe_point -> ok after 0 -> killed end).

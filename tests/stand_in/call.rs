@@ -50,10 +50,7 @@ impl Call {
         let program = args.next().unwrap().rsplit('/').next().unwrap().to_owned();
 
         // A command from the documentation runs at a terminal, whose input never ends.
-        let mut stdin = String::new();
-        if !std::io::stdin().is_terminal() {
-            std::io::stdin().read_to_string(&mut stdin).unwrap();
-        }
+        let stdin = if std::io::stdin().is_terminal() { String::new() } else { read_input() };
 
         let mut call =
             Self { program, args: args.collect(), stdin: stdin.trim_end_matches('\n').to_owned() };
@@ -167,6 +164,17 @@ impl Call {
     pub fn is_change(&self) -> bool {
         !self.is_read() && !self.is_lease_call()
     }
+}
+
+/// After the last line of a script that calls a broker, mqctl leaves the input open.
+fn read_input() -> String {
+    let mut input = String::new();
+    while !input.ends_with("\nwhile_mqctl_waits main\n") {
+        if std::io::stdin().read_line(&mut input).unwrap() == 0 {
+            break;
+        }
+    }
+    input
 }
 
 /// The input is the last Erlang binary of the script: gzip, in segments such as `16#1f8b:16`.

@@ -34,7 +34,7 @@ pub(super) fn check(
     // After an interrupted upgrade, Helm can't preview the revision that the plan deploys.
     let runs_helm = plan.ops().any(|op| matches!(op.effect(), Effect::Deploys { .. }));
     let mut objects = previewed.to_vec();
-    if runs_helm && objects.is_empty() && state.release.is_some() {
+    if runs_helm && objects.is_empty() && state.release.is_present() {
         objects = change_preview::render_offline(context, change)?;
     }
 
@@ -71,7 +71,7 @@ fn starts_pods(change: &ReleaseChange<'_>) -> bool {
         || rollout::stops_brokers(change)
         || distribution::needs_shutdown(change)
         || !change.release.names.pods.iter().all(is_running)
-        || change.state.release.as_ref().is_none_or(HelmRelease::pending)
+        || change.state.release.get().is_none_or(HelmRelease::pending)
 }
 
 fn find_missing(

@@ -82,11 +82,12 @@ for stat in /proc/[0-9]*/stat; do
   case $line in *'(beam.smp)'*) set -- ${line##*) } && echo "$((${up%.*} - ${20} / 100)) ${line%% *}" ;; esac
 done
 
-# Mnesia's own log says when the node saw which peer go.
+# Mnesia's own log says when the node saw which peer go. This VM takes its memory from the broker's container, so its heaps
+# are limited to 8 million words.
 peers() {
   if [ -z "$node" ] || ! [ -f "$dir/LATEST.LOG" ]; then return; fi
   section peers
-  HOME=/tmp ERL_CRASH_DUMP_SECONDS=0 timeout -k 2 15 erl -noinput -boot start_clean +S 1:1 +sbwt none \
+  HOME=/tmp ERL_CRASH_DUMP_SECONDS=0 timeout -k 2 15 erl -noinput -boot start_clean +S 1:1 +sbwt none +hmax 8000000 \
     -eval "[Folder | _] = init:get_plain_arguments(), $mnesia_log, halt()." -extra "$dir" </dev/null 2>&1
 }
 

@@ -150,9 +150,7 @@ fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> St
 
 /// Defines the functions through which `probe.sh` calls the broker.
 fn with_calls(pod: &str, variables: String, status: Option<Call>) -> Vec<StdinPart> {
-    let mut script = vec![StdinPart::Text(variables + broker::SCRIPT)];
-
-    script.push(StdinPart::Text("ask_evidence() {\n".to_owned()));
+    let mut script = vec![StdinPart::Text("ask_evidence() {\n".to_owned())];
     script.extend(Function::ReadEvidence.without_input().shell_line(pod));
     script.push(StdinPart::Text("}\nask_status() {\n".to_owned()));
     match status {
@@ -166,5 +164,5 @@ fn with_calls(pod: &str, variables: String, status: Option<Call>) -> Vec<StdinPa
     script.push(StdinPart::Text("}\n".to_owned()));
 
     script.push(StdinPart::Text(PROBE.to_owned()));
-    script
+    [vec![StdinPart::Text(variables)], broker::script(script)].concat()
 }

@@ -23,9 +23,22 @@ is_selected(#{user := User, vhost := Vhost}, #{<<"user">> := WantedUser, <<"vhos
 addresses(Excluded) ->
     [ #{host => host(Facts), port => port(proplists:get_value(peer_port, Facts)), user => text(proplists:get_value(user, Facts))}
       || Broker <- mqctl_versions:running_members(),
-         {_, Facts} <- erpc:call(Broker, ets, tab2list, [connection_created], 5000),
+         Pids <- chunks(select(Broker, [{{'$1', '_'}, [], ['$1']}])),
+         Facts <- select(Broker, [ {{Pid, '$1'}, [], ['$1']} || Pid <- Pids ]),
          proplists:get_value(type, Facts) =/= direct,
          binary:match(name(proplists:get_value(client_properties, Facts)), Excluded) =:= nomatch ].
+
+
+select(Broker, Specification) ->
+    erpc:call(Broker, ets, select, [connection_created, Specification], 5000).
+
+
+%% Clients choose how large their properties are, and an answer from another broker arrives in one piece.
+chunks(Pids) when length(Pids) =< 200 ->
+    [Pids];
+chunks(Pids) ->
+    {Chunk, Rest} = lists:split(200, Pids),
+    [Chunk | chunks(Rest)].
 
 
 name(Properties) ->

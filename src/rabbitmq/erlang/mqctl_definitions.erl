@@ -114,9 +114,11 @@ delete(#{<<"entries">> := Entries}) ->
 
     %% Parameters come first, because a shovel would declare its queues again.
     {Parameters, Others} = lists:partition(fun(#{<<"kind">> := Kind}) -> Kind =:= <<"parameters">> end, Entries),
-    [ delete(Kind, Names, Entry, <<"mqctl">>)
-      || #{<<"kind">> := Kind, <<"names">> := Names} = Entry <- Parameters ++ lists:reverse(Others) ],
-    ok.
+    Delete = fun(#{<<"kind">> := Kind, <<"names">> := Names} = Entry) ->
+                     mqctl_limits:safe_point(),
+                     delete(Kind, Names, Entry, <<"mqctl">>)
+             end,
+    lists:foreach(Delete, Parameters ++ lists:reverse(Others)).
 
 
 delete(<<"parameters">>, [Vhost, Component, Name], _Entry, By) ->

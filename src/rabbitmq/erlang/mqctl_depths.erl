@@ -91,10 +91,11 @@ describe(#{selection := Selection, records := Records, asked := Asked}, Before, 
          Row <- [row(Name, Queue, maps:get(Name, Before, none), maps:get(Name, After, none))] ].
 
 
-%% One search covers the arguments and both policies. Quorum queues have a delivery limit by default.
+%% One search covers the arguments and both policies. Quorum queues have a delivery limit by default. A first search in all queues
+%% at once saves time, unless their arguments are too large to copy.
 configured(Records) ->
     Words = binary:compile_pattern([<<"dead-letter-exchange">>, <<"max-length">>, <<"rabbit_quorum_queue">>]),
-    case binary:match(term_to_binary(Records), Words) of
+    case erlang:external_size(Records) < 16 bsl 20 andalso binary:match(term_to_binary(Records), Words) of
         nomatch -> [];
         _ -> [ Name || {Name, Queue} <- maps:to_list(Records), binary:match(term_to_binary(Queue), Words) =/= nomatch ]
     end.

@@ -1,7 +1,7 @@
 %% Failures, and what may be told about them. The terms of an exception can contain passwords and messages.
 -module(mqctl_errors).
 
--export([fail/1, fail/2, describe/3, cause/1, or_null/1, retry/2]).
+-export([fail/1, fail/2, attempt/1, describe/3, cause/1, or_null/1, retry/2]).
 
 
 %% Ends the call with a sentence that the user reads.
@@ -13,6 +13,16 @@ fail(Sentence) ->
 -spec fail(string(), [term()]) -> no_return().
 fail(Format, Arguments) ->
     throw({mqctl_failure, unicode:characters_to_binary(io_lib:format(Format, Arguments))}).
+
+
+%% For the work of a process, whose crash would write passwords and messages to the log.
+-spec attempt(fun(() -> Result)) -> {ok, Result} | {failed, binary()}.
+attempt(Work) ->
+    try
+        {ok, Work()}
+    catch
+        Class:Reason:Stack -> {failed, describe(Class, Reason, Stack)}
+    end.
 
 
 %% Returns the sentence of `fail`. Of any other exception, it tells only the cause and the function that raised it.

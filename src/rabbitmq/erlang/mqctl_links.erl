@@ -62,6 +62,6 @@ reason({shutdown, Reason}) ->
     reason(Reason);
 reason(Reason) ->
     case catch re:run(Reason, "^[a-z ]+$") of
-        {match, _} -> iolist_to_binary(Reason);
+        {match, _} -> mqctl_text:from_bytes(iolist_to_binary(Reason));
         _ -> mqctl_errors:cause(Reason)
     end.

@@ -5,10 +5,11 @@
 -export([place/1, leave/1, forget/1, join/1, restore_stream_coordinator/0, lock/0, ordinal/1]).
 
 
-%% A call goes on in the broker if mqctl is killed. The next one waits here until that has ended.
--spec lock() -> boolean().
+%% If mqctl is killed, a call goes on until its next safe point. The next call waits here until that has ended.
+-spec lock() -> ok.
 lock() ->
-    global:set_lock({mqctl_membership, self()}, [node()]).
+    global:set_lock({mqctl_membership, self()}, [node()]),
+    mqctl_limits:safe_point().
 
 
 %% Gives each quorum queue and stream one member on each of the first `size` brokers, and no other. With `onlyTooSmall`, it
@@ -20,8 +21,11 @@ place(#{<<"size">> := Size, <<"onlyTooSmall">> := OnlyTooSmall, <<"seconds">> :=
     Staying = lists:sort([ Broker || Broker <- mqctl_versions:members(), ordinal(Broker) < Size ]),
     length(Staying) =:= Size orelse mqctl_errors:fail("the cluster has ~b of ~b brokers", [length(Staying), Size]),
 
-    Errors = [ {mqctl_queues:title(Queue), catch place_queue(Queue, Staying)}
-               || Queue <- misplaced(Staying, OnlyTooSmall), erlang:monotonic_time(second) < Deadline ],
+    Place = fun(Queue) ->
+                    mqctl_limits:safe_point(),
+                    {mqctl_queues:title(Queue), catch place_queue(Queue, Staying)}
+            end,
+    Errors = [ Place(Queue) || Queue <- misplaced(Staying, OnlyTooSmall), erlang:monotonic_time(second) < Deadline ],
 
     %% The record of a stream changes a moment after its members.
     catch mqctl_errors:retry(fun() -> misplaced(Staying, OnlyTooSmall) =:= [] andalso ok end, 8),

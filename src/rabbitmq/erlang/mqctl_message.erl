@@ -2,30 +2,38 @@
 %% Functions take lists if a move needs them, because the interpreter is slow to call a function.
 -module(mqctl_message).
 
--export([describe/2, to_origins/1, without_delivery_counts/1, bytes/1]).
+-export([describe/3, to_origins/1, as_published/1, persistent/1, bytes/1]).
 
 -type message() :: tuple().
 
 
-%% Returns the message as a client of AMQP 0-9-1 would get it, with at most this many bytes of its body.
--spec describe(message(), non_neg_integer()) -> map().
-describe(Message, MaxBytes) ->
+%% Returns the message as a client of AMQP 0-9-1 would get it, with at most this many bytes of its body and of its headers.
+-spec describe(message(), non_neg_integer(), non_neg_integer()) -> map().
+describe(Message, BodyBytes, HeaderBytes) ->
     [{content, _, Properties, _, _, Fragments}] = contents([Message]),
-    Body = iolist_to_binary(lists:reverse(Fragments)),
+    Body = erlang:iolist_to_iovec(lists:reverse(Fragments)),
     {Exchange, [RoutingKey | _]} = address(Message),
 
     Names = [contentType, contentEncoding, headers, deliveryMode, priority, correlationId, replyTo,
              expiration, messageId, timestamp, type, userId, appId, clusterId],
     Present = [ {Name, Value} || {Name, Value} <- lists:zip(Names, tl(tuple_to_list(Properties))), Value =/= undefined ],
-    #{
-      exchange => to_json(Exchange),
-      routingKey => to_json(RoutingKey),
-      properties => maps:from_list([ {Name, to_json(Value)} || {Name, Value} <- Present, Name =/= headers ]),
-      headers => field_to_json(table, proplists:get_value(headers, Present, []), 32),
-      death => death_to_json(hd(last_deaths([Message]))),
-      size => byte_size(Body),
-      bodyBase64 => base64:encode(binary:part(Body, 0, min(MaxBytes, byte_size(Body))))
-     }.
+    Description = #{
+                    exchange => to_json(Exchange),
+                    routingKey => to_json(RoutingKey),
+                    properties => maps:from_list([ {Name, to_json(Value)} || {Name, Value} <- Present, Name =/= headers ]),
+                    headers => headers_to_json(proplists:get_value(headers, Present, []), HeaderBytes),
+                    death => death_to_json(hd(last_deaths([Message]))),
+                    size => iolist_size(Body),
+                    bodyBase64 => base64:encode(iolist_to_binary(first_bytes(Body, BodyBytes)))
+                   },
+
+    %% A part of a binary would keep the whole message in memory.
+    binary_to_term(term_to_binary(Description)).
+
+
+first_bytes([], _Count) -> [];
+first_bytes([Fragment | _], Count) when byte_size(Fragment) >= Count -> [binary:part(Fragment, 0, Count)];
+first_bytes([Fragment | Rest], Count) -> [Fragment | first_bytes(Rest, Count - byte_size(Fragment))].
 
 
 contents(Messages) ->
@@ -44,12 +52,41 @@ death_to_json(none) -> null;
 death_to_json(#{queue := Queue, reason := Reason, time := Time}) -> #{queue => to_json(Queue), reason => to_json(Reason), time => Time}.
 
 
-%% A publisher can nest headers deeper than a parser of JSON accepts.
-field_to_json(_Type, _Value, 0) -> <<"...">>;
-field_to_json(table, Fields, Depth) -> maps:from_list([ {to_json(Name), field_to_json(Type, Value, Depth - 1)} || {Name, Type, Value} <- Fields ]);
-field_to_json(array, Elements, Depth) -> [ field_to_json(Type, Value, Depth - 1) || {Type, Value} <- Elements ];
-field_to_json(decimal, {Scale, Digits}, _Depth) -> Digits / math:pow(10, Scale);
-field_to_json(_Type, Value, _Depth) -> to_json(Value).
+%% The smallest come first, so that one huge header doesn't use up the bytes of all others.
+headers_to_json(Headers, Bytes) ->
+    {_Sizes, BySize} = lists:unzip(lists:keysort(1, lists:zip(lists:map(fun erlang:external_size/1, Headers), Headers))),
+    {Json, _Left} = field_to_json(table, BySize, 32, Bytes),
+    Json.
+
+
+%% Also returns how many of the bytes are left. A publisher can nest headers deeper than a parser of JSON accepts.
+field_to_json(_Type, _Value, 0, Bytes) ->
+    {<<"...">>, Bytes};
+field_to_json(table, Fields, Depth, Bytes) ->
+    {Pairs, Left} = fields_to_json(Fields, Depth - 1, Bytes),
+    {maps:from_list(Pairs), Left};
+field_to_json(array, Elements, Depth, Bytes) ->
+    {Pairs, Left} = fields_to_json(Elements, Depth - 1, Bytes),
+    {[ Json || {_Name, Json} <- Pairs ], Left};
+field_to_json(decimal, {Scale, Digits}, _Depth, Bytes) ->
+    {Digits / math:pow(10, Scale), Bytes};
+field_to_json(_Type, Text, _Depth, Bytes) when is_binary(Text) ->
+    {mqctl_text:from_bytes(Text, max(Bytes, 0)), Bytes - byte_size(Text)};
+field_to_json(_Type, Value, _Depth, Bytes) ->
+    {to_json(Value), Bytes}.
+
+
+%% Each field costs 32 bytes besides its text, because a message can have a hundred thousand empty ones.
+fields_to_json([], _Depth, Bytes) ->
+    {[], Bytes};
+fields_to_json(Fields, _Depth, Bytes) when Bytes =< 0 ->
+    {[{<<"...">>, iolist_to_binary(io_lib:format("... (~b more)", [length(Fields)]))}], Bytes};
+fields_to_json([{Type, Element} | Rest], Depth, Bytes) ->
+    fields_to_json([{<<>>, Type, Element} | Rest], Depth, Bytes);
+fields_to_json([{Name, Type, Value} | Rest], Depth, Bytes) ->
+    {Json, AfterField} = field_to_json(Type, Value, Depth, Bytes - 32 - byte_size(Name)),
+    {Pairs, Left} = fields_to_json(Rest, Depth, AfterField),
+    {[{to_json(Name), Json} | Pairs], Left}.
 
 
 to_json(Bytes) when is_binary(Bytes) -> mqctl_text:from_bytes(Bytes);
@@ -59,7 +96,11 @@ to_json(_Void) -> null.
 
 %% Messages that have failed together have the same header, which is parsed once.
 last_deaths(Messages) ->
-    Fields = [ is_list(Headers) andalso lists:keyfind(<<"x-death">>, 1, Headers)
+    Fields = [ is_list(Headers) andalso
+               case lists:keyfind(<<"x-death">>, 1, Headers) of
+                   false -> lists:keyfind(<<"x-death-before-move">>, 1, Headers);
+                   Field -> Field
+               end
                || Content <- contents(Messages), Headers <- [element(4, element(3, Content))] ],
     Deaths = maps:map(fun(Field, _) -> last_death(Field) end, maps:from_list(lists:zip(Fields, Fields))),
     [ map_get(Field, Deaths) || Field <- Fields ].
@@ -97,12 +138,52 @@ to_origins(Messages) ->
     lists:zipwith(Restore, last_deaths(Messages), Messages).
 
 
-%% In RabbitMQ 4, a message takes its failed deliveries along, and would exceed the limit of its next queue at once.
--spec without_delivery_counts([message()]) -> [message()].
-without_delivery_counts(Messages) ->
+%% Returns the messages as if a client had consumed and published them. The broker's own record of a message's deaths would make
+%% it drop the message as a cycle, and its count of failed deliveries would exceed the limit of the next queue at once.
+-spec as_published([message()]) -> [message()].
+as_published(Messages) ->
+    History = [deaths, delivery_count, acquired_count, <<"x-delivery-count">>, <<"x-acquired-count">>],
+
+    %% Most batches need no change, and the interpreter would take long to find that out.
+    IsUnchanged = [{{mc, '_', '_', '$1'}, [ {'not', {is_map_key, Key, '$1'}} || Key <- History ], [true]}],
+    case ets:match_spec_run(Messages, ets:match_spec_compile(IsUnchanged)) of
+        Unchanged when length(Unchanged) =:= length(Messages) -> Messages;
+        _ -> without_history(Messages, History)
+    end.
+
+
+without_history(Messages, History) ->
     [ case Message of
-          {mc, _, _, #{delivery_count := _} = Annotations} -> setelement(4, Message, maps:without([delivery_count, <<"x-delivery-count">>], Annotations));
-          _ -> Message
+          %% A consumer gets the deaths as the header `x-death`. In a container, that header means nothing to the broker.
+          {mc, mc_amqpl, Content, #{deaths := Deaths} = Annotations} ->
+              Fresh = maps:without(History, Annotations),
+              {mc, mc_amqpl, mc_amqpl:prepare(store, mc_amqpl:protocol_state(Content, Fresh#{deaths => Deaths})), Fresh};
+          {mc, Protocol, Content, Annotations} ->
+              {mc, Protocol, Content, maps:without(History, Annotations)};
+          {basic_message, _, _, Content, _, _} ->
+              setelement(4, Message, without_history_headers(rabbit_binary_parser:ensure_content_decoded(Content)))
+      end || Message <- Messages ].
+
+
+%% Without containers, the header itself is the broker's record. Under another name, it still tells the origin of the message.
+without_history_headers({content, _, Properties, _, _, _} = Content) when is_list(element(4, Properties)) ->
+    Headers = lists:keydelete(<<"x-delivery-count">>, 1, element(4, Properties)),
+    Renamed =
+        case lists:keytake(<<"x-death">>, 1, Headers) of
+            {value, {_, Type, Deaths}, Others} -> rabbit_misc:set_table_value(Others, <<"x-death-before-move">>, Type, Deaths);
+            false -> Headers
+        end,
+    rabbit_binary_generator:clear_encoded_content(setelement(3, Content, setelement(4, Properties, Renamed)));
+without_history_headers(Content) ->
+    Content.
+
+
+%% Makes a classic queue keep the messages across a restart, whatever their `delivery_mode`.
+-spec persistent([message()]) -> [message()].
+persistent(Messages) ->
+    [ case element(1, Message) of
+          mc -> mc:set_annotation(d, true, Message);
+          basic_message -> setelement(6, Message, true)
       end || Message <- Messages ].
 
 

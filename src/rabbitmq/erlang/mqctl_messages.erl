@@ -75,24 +75,39 @@ lookup(#{<<"vhost">> := Vhost, <<"name">> := Name}) ->
 
 %% Returns the first ready messages. It reads one at a time, because each can have many megabytes.
 -spec peek(map()) -> [map()].
-peek(#{<<"queue">> := Names, <<"limit">> := Limit, <<"bodyBytes">> := Bytes}) ->
+peek(#{<<"queue">> := Names, <<"limit">> := Limit, <<"bodyBytes">> := BodyBytes, <<"headerBytes">> := HeaderBytes}) ->
     Queue = lookup(Names),
-    mqctl_queue_client:run(fun(Client) -> peek(mqctl_queues:type(Queue), Queue, lists:seq(1, Limit), Bytes, Client) end).
+    Describe = fun(Message) -> mqctl_message:describe(Message, BodyBytes, HeaderBytes) end,
 
-
-peek(quorum, Queue, Positions, Bytes, _Client) ->
-    [ mqctl_message:describe(Message, Bytes) || Position <- Positions, Message <- mqctl_queue_client:read_at(Queue, [Position]) ];
-%% A classic queue shows a message only by delivering it. It has no delivery limit, and puts a returned message in its old place.
-peek(classic, Queue, Positions, Bytes, Client) ->
-    Read = fun(_Position, Before) ->
-                   {Taken, After} = mqctl_queue_client:take(Queue, 1, Before),
-                   {[ {Id, mqctl_message:describe(Message, Bytes)} || {Id, Message} <- Taken ], After}
+    Read = fun(Position, {Client, Tally, Room}) when Room > 0 ->
+                   {Described, Bytes, Next} = read(mqctl_queues:type(Queue), Queue, Position, Describe, Client),
+                   {Described, {Next, mqctl_memory:release(Queue, [], [Bytes], Tally), Room - Bytes}};
+              (_Position, Full) ->
+                   {[], Full}
            end,
-    {Found, Holding} = lists:mapfoldl(Read, Client, Positions),
+    Start = {mqctl_queue_client:new(), mqctl_memory:start(null), bytes_to_peek(mqctl_queues:type(Queue), rabbit_misc:version())},
+    {Found, {Holding, _, _}} = lists:mapfoldl(Read, Start, lists:seq(1, Limit)),
 
     {Ids, Messages} = lists:unzip(lists:append(Found)),
-    mqctl_queue_client:settle(Queue, requeue, Ids, Holding),
+    mqctl_queue_client:settle(Queue, requeue, [ Id || Id <- Ids, Id =/= undelivered ], Holding),
     Messages.
+
+
+%% Returns a list with the description of the message, if there is one, and its size.
+read(quorum, Queue, Position, Describe, Client) ->
+    Messages = mqctl_queue_client:read_at(Queue, [Position]),
+    {[ {undelivered, Describe(Message)} || Message <- Messages ], erlang:external_size(Messages), Client};
+%% A classic queue shows a message only by delivering it. It has no delivery limit, and puts a returned message in its old place,
+%% also if this process is killed.
+read(classic, Queue, _Position, Describe, Client) ->
+    {Taken, Holding} = mqctl_queue_client:take(Queue, 1, Client),
+    {[ {Id, Describe(Message)} || {Id, Message} <- Taken ], erlang:external_size(Taken), Holding}.
+
+
+%% A peek ends with the message that exceeds this. A classic queue of RabbitMQ 3 loads all returned messages into memory.
+%% Elsewhere, the limit is what a peek can read well within its time.
+bytes_to_peek(classic, "3." ++ _) -> 12000000;
+bytes_to_peek(_Type, _Version) -> 200000000.
 
 
 %% Deletes the ready messages.

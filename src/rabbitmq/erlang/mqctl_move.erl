@@ -5,21 +5,26 @@
 
 
 %% Moves up to `limit` messages to the queue `to`, or to their origins if that is `null`. Starts no batch after three seconds,
-%% because the call goes on if mqctl is killed. `obstacle` says why the next message cannot move.
+%% so that mqctl can show its progress. `obstacle` says why the next message cannot move. The next call gets the
+%% `memoryBaseline` of this one.
 -spec move(map()) -> map().
-move(#{<<"queue">> := Names, <<"to">> := To, <<"limit">> := Limit}) ->
+move(#{<<"queue">> := Names, <<"to">> := To, <<"limit">> := Limit} = Input) ->
     Destination =
         case To of
             null -> origin;
             _ -> mqctl_text:to_bytes(To)
         end,
-    Work = fun(Client) ->
-                   lock(Names, 120),
-                   Deadline = erlang:monotonic_time(millisecond) + 3000,
-                   batches(#{names => Names, destination => Destination, limit => Limit, deadline => Deadline}, 0, Client)
-           end,
-    {Moved, Obstacle} = mqctl_queue_client:run(Work),
-    #{moved => Moved, obstacle => Obstacle, left => mqctl_messages:depth(mqctl_messages:lookup(Names))}.
+    lock(Names, 120),
+
+    Job = #{names => Names, destination => Destination, limit => Limit, deadline => erlang:monotonic_time(millisecond) + 3000},
+    Start = #{moved => 0, obstacle => null, memory => mqctl_memory:start(maps:get(<<"memoryBaseline">>, Input, null))},
+    #{moved := Moved, obstacle := Obstacle, memory := Memory} = batches(Job, Start, mqctl_queue_client:new()),
+    #{
+      moved => Moved,
+      obstacle => Obstacle,
+      left => mqctl_messages:depth(mqctl_messages:lookup(Names)),
+      memoryBaseline => mqctl_memory:baseline(Memory)
+     }.
 
 
 %% The last call of a killed mqctl may still run, and two calls would mix the order. The lock ends with its process.
@@ -35,53 +40,66 @@ lock(Names, Attempts) ->
     end.
 
 
-batches(#{limit := Limit}, Limit, _Client) ->
-    {Limit, null};
-batches(#{names := Names, destination := Destination, limit := Limit, deadline := Deadline} = Job, Moved, Client) ->
+batches(#{limit := Limit}, #{moved := Limit} = Progress, _Client) ->
+    Progress;
+batches(#{names := Names, destination := Destination, limit := Limit, deadline := Deadline} = Job, Progress, Client) ->
+    %% Between two batches, this process holds no message.
+    mqctl_limits:safe_point(),
+
+    #{moved := Moved, memory := Memory} = Progress,
     Source = mqctl_messages:lookup(Names),
     case {[ Alarm || {{resource_limit, _, _}, _} = Alarm <- rabbit_alarm:get_alarms() ], mqctl_messages:depth(Source)} of
         {[_ | _], _} ->
-            {Moved, obstacle(alarm, name(Source))};
+            Progress#{obstacle := obstacle(alarm, name(Source))};
         {_, null} ->
-            {Moved, obstacle(silent, name(Source))};
+            Progress#{obstacle := obstacle(silent, name(Source))};
         {_, #{ready := 0}} ->
-            {Moved, null};
-        {_, Depth} ->
-            {Count, Obstacle, Next} = batch(Source, Destination, min(Limit - Moved, batch_size(Depth)), Client),
+            Progress;
+        {_, #{ready := Ready} = Depth} ->
+            {Batch, Next} = batch(Source, Destination, lists:min([Limit - Moved, Ready, 1000]), Depth, Client),
+            #{moved := Count, obstacle := Obstacle, targets := Targets, sizes := Sizes} = Batch,
+            After = #{moved => Moved + Count, obstacle => Obstacle, memory => mqctl_memory:release(Source, Targets, Sizes, Memory)},
+
             case Obstacle =:= null andalso erlang:monotonic_time(millisecond) < Deadline of
-                true -> batches(Job, Moved + Count, Next);
-                false -> {Moved + Count, Obstacle}
+                true -> batches(Job, After, Next);
+                false -> After
             end
     end.
 
 
-%% About 4 MB. Other consumers take their share meanwhile, and a batch would wait for the messages that it lacks.
-batch_size(#{ready := Ready, bytes := Bytes, consumers := Consumers}) ->
-    max(1, lists:min([1000, Ready div (1 + Consumers), 4000000 * Ready div (1 + Bytes)])).
-
-
-batch(Source, Destination, Size, Client) ->
-    case preview(Source, Destination, Size) of
+batch(Source, Destination, MaxCount, Depth, Client) ->
+    case preview(mqctl_queues:type(Source), Source, Destination, MaxCount) of
         {0, Obstacle} ->
-            {0, Obstacle, Client};
+            {empty_batch(Obstacle), Client};
         {Count, _} ->
-            {Taken, Holding} = mqctl_queue_client:take(Source, Count, Client),
+            {Taken, Holding} = mqctl_queue_client:take(Source, share(Count, Depth), Client),
             transfer(Source, Destination, Taken, Holding)
     end.
 
 
-%% Returns how many messages to take. A quorum queue must not deliver one that cannot move: see `give_back`.
-preview(Source, Destination, Size) ->
-    case {mqctl_queues:type(Source), Destination =:= origin orelse target(Source, Destination)} of
+empty_batch(Obstacle) ->
+    #{moved => 0, obstacle => Obstacle, targets => [], sizes => []}.
+
+
+%% Other consumers take their share meanwhile. A batch would wait for the messages that it lacks, or get larger ones than its
+%% preview has seen.
+share(Count, #{consumers := 0}) -> Count;
+share(Count, #{ready := Ready, consumers := Consumers}) -> max(1, min(Count div 2, Ready div (1 + Consumers))).
+
+
+%% Returns how many messages to take. A quorum queue must not deliver more than fit into a batch, nor one that cannot move: see
+%% `give_back`.
+preview(Type, Source, Destination, MaxCount) ->
+    case {Type, Destination =:= origin orelse target(Source, Destination)} of
         {_, {obstacle, Obstacle}} ->
             {0, Obstacle};
-        {_, {_Queue, unlimited, unlimited}} ->
-            {Size, null};
         {classic, _} ->
-            {Size, null};
+            {MaxCount, null};
+        {quorum, {_Queue, unlimited, unlimited}} ->
+            {mqctl_queue_client:batch_size(Source, MaxCount), null};
         {quorum, _} ->
             %% The time to read a message grows with its position.
-            Messages = mqctl_queue_client:read_at(Source, lists:seq(1, min(Size, 200))),
+            Messages = mqctl_queue_client:read_at(Source, lists:seq(1, mqctl_queue_client:batch_size(Source, min(MaxCount, 100)))),
             {Routed, Obstacle} = route(Source, Destination, lists:seq(1, length(Messages)), Messages),
             {length(Routed), Obstacle}
     end.
@@ -89,20 +107,35 @@ preview(Source, Destination, Size) ->
 
 transfer(Source, _Destination, [], Client) ->
     case mqctl_messages:depth(Source) of
-        #{ready := 0} -> {0, null, Client};
-        _ -> {0, obstacle(withheld, name(Source)), Client}
+        #{ready := 0} -> {empty_batch(null), Client};
+        _ -> {empty_batch(obstacle(withheld, name(Source))), Client}
     end;
 transfer(Source, Destination, Taken, Client) ->
     {Ids, Messages} = lists:unzip(Taken),
-    {Routed, Obstacle} = route(Source, Destination, Ids, mqctl_message:without_delivery_counts(Messages)),
-    {Confirmed, Delivered} = mqctl_queue_client:deliver(Routed, Client),
+    {Routed, Obstacle} = route(Source, Destination, Ids, Messages),
+    {Confirmed, Delivered} = mqctl_queue_client:deliver(keep_persistent(mqctl_queues:type(Source), Routed), Client),
     Settled = mqctl_queue_client:settle(Source, complete, Confirmed, Delivered),
 
     Unmoved = Ids -- Confirmed,
     Next = give_back(mqctl_queues:type(Source), Source, [ lists:keyfind(Id, 1, Taken) || Id <- Unmoved ], Settled),
+
+    {_, Targets, _} = lists:unzip3(Routed),
+    Sizes = lists:map(fun erlang:external_size/1, Messages),
+    Batch = #{moved => length(Confirmed), obstacle => Obstacle, targets => lists:usort(Targets), sizes => Sizes},
     case [ Queue || Id <- Unmoved, {_, Queue, _} <- [lists:keyfind(Id, 1, Routed)] ] of
-        [] -> {length(Confirmed), Obstacle, Next};
-        [Target | _] -> {length(Confirmed), obstacle(unconfirmed, name(Target)), Next}
+        [] -> {Batch, Next};
+        [Target | _] -> {Batch#{obstacle := obstacle(unconfirmed, name(Target))}, Next}
+    end.
+
+
+%% A quorum queue keeps every message across a restart, but a classic queue only the persistent ones.
+keep_persistent(classic, Routed) ->
+    Routed;
+keep_persistent(quorum, Routed) ->
+    {Ids, Queues, Messages} = lists:unzip3(Routed),
+    case lists:member(rabbit_classic_queue, lists:map(fun amqqueue:get_type/1, Queues)) of
+        true -> lists:zip3(Ids, Queues, mqctl_message:persistent(Messages));
+        false -> Routed
     end.
 
 
@@ -127,15 +160,16 @@ route(Source, Destination, Ids, Messages) ->
             origin -> lists:unzip(mqctl_message:to_origins(Messages));
             _ -> {lists:duplicate(length(Ids), Destination), Messages}
         end,
+    Published = mqctl_message:as_published(Addressed),
     Targets = [ {Name, if_safe(Destination, target(Source, Name))} || Name <- lists:usort(Names) ],
 
     Unlimited = maps:from_list([ {Name, Queue} || {Name, {Queue, unlimited, unlimited}} <- Targets ]),
     case map_size(Unlimited) =:= length(Targets) of
         true ->
             Queues = lists:zipwith(fun maps:get/2, Names, lists:duplicate(length(Names), Unlimited)),
-            {lists:zip3(Ids, Queues, Addressed), null};
+            {lists:zip3(Ids, Queues, Published), null};
         false ->
-            admit(lists:zip3(Ids, Names, Addressed), maps:from_list(Targets), [])
+            admit(lists:zip3(Ids, Names, Published), maps:from_list(Targets), [])
     end.
 
 

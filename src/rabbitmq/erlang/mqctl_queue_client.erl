@@ -3,31 +3,27 @@
 %% A channel would need an exchange, which replaces the routing key, and copies a message to the queues of its `CC` header.
 -module(mqctl_queue_client).
 
--export([run/1, read_at/2, take/3, deliver/2, settle/4]).
+-export([new/0, run/1, read_at/2, batch_size/2, take/3, deliver/2, settle/4]).
 
 -type client() :: map().
 -type queue() :: tuple().
 -type message() :: tuple().
 
 
-%% Runs the fun in a process of its own. That outlives a caller that is killed, and its end returns all unsettled messages.
+%% A process can have one client. When the process ends, the queues take back all unsettled messages.
+-spec new() -> client().
+new() ->
+    #{queues => rabbit_queue_type:init(), tag => <<"mqctl">>, taken => [], confirmed => [], rejected => [], is_applied => false}.
+
+
+%% Runs the fun with a second client, in a process of its own.
 -spec run(fun((client()) -> Result)) -> Result.
 run(Work) ->
-    Client = #{queues => rabbit_queue_type:init(), tag => <<"mqctl">>, taken => [], confirmed => [], rejected => [], is_applied => false},
-    {_, Monitor} = spawn_monitor(fun() -> exit({shutdown, attempt(Work, Client)}) end),
+    {_, Monitor} = spawn_monitor(fun() -> exit({shutdown, mqctl_errors:attempt(fun() -> Work(new()) end)}) end),
     receive
         {'DOWN', Monitor, process, _, {shutdown, {ok, Result}}} -> Result;
         {'DOWN', Monitor, process, _, {shutdown, {failed, Sentence}}} -> mqctl_errors:fail("~ts", [Sentence]);
         {'DOWN', Monitor, process, _, Reason} -> error(Reason)
-    end.
-
-
-%% A crash would write messages to the log.
-attempt(Work, Client) ->
-    try
-        {ok, Work(Client)}
-    catch
-        Class:Reason:Stack -> {failed, mqctl_errors:describe(Class, Reason, Stack)}
     end.
 
 
@@ -43,7 +39,48 @@ read_at(Queue, Positions) ->
                     end ].
 
 
-%% Returns up to this many messages with their identifiers. Those of a quorum queue must be settled before the next call.
+%% A batch ends with the message that exceeds this, so it has at least one.
+batch_bytes() ->
+    2000000.
+
+
+%% How many of the next messages of a quorum queue fit into a batch, up to `Count`. Before RabbitMQ 4.3, the queue knows only
+%% the sizes of bodies, and the headers of each message can fill a frame of 128 KB.
+-spec batch_size(queue(), pos_integer()) -> pos_integer().
+batch_size(Queue, Count) ->
+    case rabbit_fifo:version() >= 8 of
+        true -> halve_until_it_fits(Queue, Count);
+        false -> halve_until_it_fits(Queue, min(Count, 250))
+    end.
+
+
+halve_until_it_fits(_Queue, 1) ->
+    1;
+halve_until_it_fits(Queue, Count) ->
+    case bytes_of_next(Queue, Count) =< batch_bytes() of
+        true -> Count;
+        false -> halve_until_it_fits(Queue, Count div 2)
+    end.
+
+
+%% Asks the leader what a new consumer would get. Its state machine is a pure function, and a query discards the new state, so
+%% nothing is delivered. Reading the messages instead would take longer than moving them.
+bytes_of_next(Queue, Count) ->
+    Entry = #{index => 1 bsl 40, term => 1, system_time => os:system_time(millisecond), machine_version => rabbit_fifo:version()},
+    Checkout = rabbit_fifo:make_checkout({<<"mqctl">>, self()}, {once, Count, simple_prefetch}, #{}),
+    Query = fun(State) ->
+                    #{checkout_message_bytes := Before} = rabbit_fifo:overview(State),
+                    #{checkout_message_bytes := After} = rabbit_fifo:overview(element(1, rabbit_fifo:apply(Entry, Checkout, State))),
+                    After - Before
+            end,
+    case ra:local_query(amqqueue:get_pid(Queue), Query) of
+        {ok, {_, Bytes}, _} when is_integer(Bytes) -> Bytes;
+        _Unknown -> infinity
+    end.
+
+
+%% Returns up to this many messages with their identifiers. A classic queue stops when the batch is full. A quorum queue sends
+%% all at once, so ask `batch_size` first, and settle them before the next call.
 -spec take(queue(), pos_integer(), client()) -> {[{integer(), message()}], client()}.
 take(Queue, Count, Client) ->
     case mqctl_queues:type(Queue) of
@@ -54,7 +91,13 @@ take(Queue, Count, Client) ->
 
 %% The end of a consumer would delete an auto-delete queue.
 dequeue(Queue, Count, #{queues := Queues, tag := Tag} = Client) ->
-    Replies = [ rabbit_queue_type:dequeue(Queue, false, none, Tag, Queues) || _ <- lists:seq(1, Count) ],
+    Dequeue = fun(_, Room) when Room >= 0 ->
+                      Reply = rabbit_queue_type:dequeue(Queue, false, none, Tag, Queues),
+                      {Reply, Room - erlang:external_size(Reply)};
+                 (_, Room) ->
+                      {full, Room}
+              end,
+    {Replies, _Room} = lists:mapfoldl(Dequeue, batch_bytes(), lists:seq(1, Count)),
     case lists:keyfind(ok, 1, Replies) of
         {ok, _, _, Next} -> {[ {Id, Message} || {ok, _, {_, _, Id, _, Message}, _} <- Replies ], Client#{queues := Next}};
         false -> {[], Client}

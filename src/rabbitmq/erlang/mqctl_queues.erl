@@ -294,7 +294,7 @@ unacknowledged(Queue) ->
 -spec settings(queue()) -> map().
 settings(Queue) ->
     Policy = [ Pair || Pairs <- [rabbit_policy:effective_definition(Queue)], Pairs =/= undefined, Pair <- rabbit_data_coercion:to_proplist(Pairs) ],
-    Arguments = [ {Key, Value} || {<<"x-", Key/binary>>, _Type, Value} <- amqqueue:get_arguments(Queue), Key =/= <<"queue-type">> ],
+    Arguments = [ {Key, Value} || {<<"x-", Key/binary>>, _Type, Value} <- arguments(Queue), Key =/= <<"queue-type">> ],
 
     Add = fun({Key, Value}, Settings) when is_integer(Value) ->
                   Settings#{mqctl_text:from_bytes(Key) => min(Value, maps:get(Key, Settings, Value))};
@@ -306,3 +306,23 @@ settings(Queue) ->
                   Settings
           end,
     lists:foldl(Add, #{}, Policy ++ Arguments).
+
+
+%% A client can declare a queue with thousands of arguments. They must not hide those that can delete messages.
+arguments(Queue) ->
+    case amqqueue:get_arguments(Queue) of
+        Few when length(Few) =< 50 ->
+            Few;
+        Many ->
+            Keys = [<<"x-max-length">>,
+                    <<"x-max-length-bytes">>,
+                    <<"x-overflow">>,
+                    <<"x-max-age">>,
+                    <<"x-message-ttl">>,
+                    <<"x-expires">>,
+                    <<"x-delivery-limit">>,
+                    <<"x-dead-letter-exchange">>,
+                    <<"x-dead-letter-routing-key">>,
+                    <<"x-dead-letter-strategy">>],
+            lists:sublist(Many, 50) ++ [ Argument || Key <- Keys, {_, _, _} = Argument <- [lists:keyfind(Key, 1, Many)] ]
+    end.

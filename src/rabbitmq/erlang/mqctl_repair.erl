@@ -51,6 +51,7 @@ repair_vhosts(Wanted, Repair) ->
 
 
 attempt(Name, Repair) ->
+    mqctl_limits:safe_point(),
     try Repair() of
         _ -> []
     catch

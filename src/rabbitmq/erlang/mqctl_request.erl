@@ -1,26 +1,24 @@
 %% The broker's end of a call: JSON in, one line out.
 -module(mqctl_request).
 
--export([answer/4]).
+-export([answer/5]).
 
 
-%% Prints `mqctl JSON`, or `mqctl-failure BASE64`. Both are ASCII, because the programs that relay the line differ in how
-%% they encode other text. A function that has encoded its result already returns `{json, Binary}`.
--spec answer(fun((atom(), [term()]) -> term()), atom(), string(), binary()) -> ok.
-answer(Call, Function, Pod, CompressedInput) ->
-    %% RabbitMQ prints text when it boots, and must go on if the caller has gone.
-    Caller = group_leader(),
-    group_leader(whereis(user), self()),
-
+%% Prints `mqctl-result BASE64`, or `mqctl-failure BASE64`. Both are ASCII, because the programs that relay the line differ in
+%% how they encode other text. A function that has encoded its result as JSON already returns `{json, Binary}`.
+-spec answer(fun((atom(), [term()]) -> term()), atom(), string(), map(), binary()) -> ok.
+answer(Call, Function, Pod, Limits, CompressedInput) ->
+    Work = fun() ->
+                   %% RabbitMQ prints text when it boots, and must go on if the caller has gone.
+                   group_leader(whereis(user), self()),
+                   Input = rabbit_json:decode(zlib:gunzip(CompressedInput)),
+                   base64:encode(encode(with_pod_names(Call(Function, [Input]), Pod)))
+           end,
     Line =
-        try
-            Input = rabbit_json:decode(zlib:gunzip(CompressedInput)),
-            ["mqctl ", mqctl_text:escape_json(encode(with_pod_names(Call(Function, [Input]), Pod)))]
-        catch
-            Class:Reason:Stack -> ["mqctl-failure ", base64:encode(mqctl_errors:describe(Class, Reason, Stack))]
+        case mqctl_limits:run(Work, Limits#{bytes => mqctl_limits:memory_limit()}) of
+            {ok, Result} -> ["mqctl-result ", Result];
+            {failed, Sentence} -> ["mqctl-failure ", base64:encode(Sentence)]
         end,
-
-    group_leader(Caller, self()),
     io:put_chars(iolist_to_binary([Line, "\n"])).
 
 

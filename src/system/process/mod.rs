@@ -1,6 +1,7 @@
 //! Starts child processes; no other module does. A `CommandSpec` is data and never contains a
 //! secret. `CommandRunner` runs it.
 
+use std::cell::Cell;
 use std::fmt;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
@@ -20,6 +21,7 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::ui::{output, spinner};
 
+use stdin::OpenInput;
 pub(crate) use stdin::compress;
 pub use stdin::{Stdin, StdinPart, StdinSource};
 
@@ -307,13 +309,24 @@ impl CommandRunner {
         is_given_up: &AtomicBool,
     ) -> Result<CommandOutput> {
         let begun = Instant::now();
-        let child = self
-            .expression(call, secrets)?
+        let was_interrupted = self.interrupted.load(Ordering::SeqCst);
+        let (expression, open_input) = self.expression(call, secrets)?;
+        let child = expression
             .stdout_capture()
             .start()
             .map_err(|error| not_started(&call.program, &error.to_string()))?;
+        // The expression has a copy of the input pipe, on which the writer would block forever.
+        drop(expression);
 
-        let is_awaited = |time: Duration| time < call.limit && !is_given_up.load(Ordering::SeqCst);
+        // A signal may reach only mqctl, so mqctl passes it on by closing the input. A call that
+        // cleans up after an interruption must finish.
+        let open_input = Cell::new(open_input);
+        let is_awaited = |time: Duration| {
+            if !was_interrupted && self.interrupted.load(Ordering::SeqCst) {
+                drop(open_input.take());
+            }
+            time < call.limit && !is_given_up.load(Ordering::SeqCst)
+        };
 
         // A command that prints a secret may ask for a passphrase, which the spinner would
         // overwrite.
@@ -389,14 +402,24 @@ impl CommandRunner {
 
     /// A child process without input gets an empty one. It never reads from the user's terminal or
     /// the input of a pipeline.
-    fn expression(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<Expression> {
+    fn expression(
+        &self,
+        call: &CommandSpec,
+        secrets: &SecretStore,
+    ) -> Result<(Expression, Option<OpenInput>)> {
         let expression = self.without_input(call)?;
         let input = call.stdin.fill(secrets)?;
-        Ok(if input.is_empty() {
+        if call.stdin.stays_open() {
+            let (reader, open_input) = OpenInput::new(input)?;
+            return Ok((expression.stdin_file(reader), Some(open_input)));
+        }
+
+        let expression = if input.is_empty() {
             expression.stdin_null()
         } else {
             expression.stdin_bytes(input.to_vec())
-        })
+        };
+        Ok((expression, None))
     }
 
     /// Builds the command with the settings that all child processes share: messages in English,

@@ -2,8 +2,9 @@
 //! kubectl, because all users of a computer can read the arguments of a process.
 
 use std::fmt;
-use std::io::Read as _;
+use std::io::{self, PipeReader, PipeWriter, Read as _, Write as _};
 use std::sync::Arc;
+use std::thread::JoinHandle;
 
 use anyhow::Result;
 use flate2::Compression;
@@ -32,6 +33,9 @@ pub enum StdinPart {
     JsonWithReferences(String),
     /// Other parts, as `compress` returns them.
     Compressed(Stdin),
+    /// As the last part, leaves the input open while mqctl waits for the child process. The end of
+    /// the input then tells a script in a pod that mqctl has timed out, was interrupted or has died.
+    KeepOpen,
 }
 
 impl StdinPart {
@@ -68,6 +72,7 @@ impl fmt::Display for Stdin {
                 }
                 StdinPart::Source(source) => write!(f, "({source})")?,
                 StdinPart::Compressed(inner) => inner.fmt(f)?,
+                StdinPart::KeepOpen => {}
             }
         }
         Ok(())
@@ -82,6 +87,10 @@ impl Stdin {
             StdinPart::Compressed(inner) => inner.explain(reply),
             _ => None,
         })
+    }
+
+    pub(super) fn stays_open(&self) -> bool {
+        self.0.last() == Some(&StdinPart::KeepOpen)
     }
 
     /// Returns the text for `-vv`. It leaves out the objects of a Helm release, because a chart may
@@ -109,6 +118,7 @@ impl Stdin {
                 StdinPart::Source(source) => source.read()?,
                 StdinPart::JsonWithReferences(json) => secrets.fill_json(json)?,
                 StdinPart::Compressed(inner) => compress(&inner.fill(secrets)?),
+                StdinPart::KeepOpen => continue,
             };
             bytes.extend_from_slice(text.as_bytes());
         }
@@ -128,6 +138,26 @@ pub(crate) fn compress(bytes: &[u8]) -> Zeroizing<String> {
     let segments =
         packed.chunks(250).map(|chunk| format!("16#{}:{}", hex::encode(chunk), chunk.len() * 8));
     Zeroizing::new(Zeroizing::new(segments.collect::<Vec<_>>()).join(","))
+}
+
+/// The writing end of an input that stays open until this is dropped.
+pub(super) struct OpenInput {
+    _writer: JoinHandle<PipeWriter>,
+}
+
+impl OpenInput {
+    /// Also returns the end for the child process.
+    pub(super) fn new(bytes: Zeroizing<Vec<u8>>) -> io::Result<(PipeReader, Self)> {
+        let (reader, mut writer) = io::pipe()?;
+
+        // The bytes may not fit into the pipe. A child process that doesn't read them reports its
+        // own error.
+        let writer = std::thread::spawn(move || {
+            writer.write_all(&bytes).ok();
+            writer
+        });
+        Ok((reader, Self { _writer: writer }))
+    }
 }
 
 struct HiddenText {

@@ -60,7 +60,7 @@ impl CommandRunner {
             output::print_trace(&format!("+ {call}"));
         }
 
-        let expression = self.expression(call, &SecretStore::default())?;
+        let (expression, _open_input) = self.expression(call, &SecretStore::default())?;
         let child =
             &expression.reader().map_err(|error| not_started(&call.program, &error.to_string()))?;
 

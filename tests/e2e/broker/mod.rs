@@ -93,12 +93,9 @@ impl Caller<'_> {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         let mut child = kubectl.spawn().expect("kubectl starts");
-        child
-            .stdin
-            .take()
-            .unwrap()
-            .write_all(&call.stdin.fill(&SecretStore::default()).unwrap())
-            .unwrap();
+        // The broker ends a call whose input is closed.
+        let mut input = child.stdin.take().unwrap();
+        input.write_all(&call.stdin.fill(&SecretStore::default()).unwrap()).unwrap();
         let output = child.wait_with_output().unwrap();
 
         match output.stdout.strip_prefix(b"mqctl ") {
@@ -235,7 +232,7 @@ fn messages(caller: &Caller<'_>) {
 
     let [quorum, classic] = ["quorum", "Grüße 中"].map(|name| json!({"vhost": "/", "name": name}));
     for (queue, other) in [(&quorum, &classic), (&classic, &quorum), (&quorum, &classic)] {
-        let input = json!({"queue": queue, "to": other["name"], "limit": 1, "bodyBytes": 0});
+        let input = json!({"queue": queue, "to": other["name"], "limit": 1, "bodyBytes": 0, "headerBytes": 0});
         assert_eq!(
             caller.call(Function::PeekMessages, input.clone())[0]["routingKey"],
             queue["name"]

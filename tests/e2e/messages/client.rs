@@ -71,6 +71,26 @@ impl Client {
         });
     }
 
+    /// Waits for each confirm, so that large messages don't pile up in the broker.
+    pub(super) fn publish_copies(
+        &self,
+        queue: &str,
+        count: u32,
+        body: &[u8],
+        properties: &BasicProperties,
+    ) {
+        self.0.session(async |channel| {
+            channel.confirm_select(ConfirmSelectOptions::default()).await?;
+            for _ in 0..count {
+                let (key, options) = (routing_key(queue).into(), BasicPublishOptions::default());
+                let sent =
+                    channel.basic_publish(EXCHANGE.into(), key, options, body, properties.clone());
+                assert!(sent.await?.await?.is_ack());
+            }
+            Ok(())
+        });
+    }
+
     /// Rejects the first message, this many times.
     pub(super) fn reject(&self, queue: &str, times: u32, requeue: bool) {
         self.0.session(async |channel| {

@@ -18,25 +18,38 @@ use client::{BYSTANDER, Client, EXCHANGE, properties, routing_key};
 
 mod client;
 mod delays;
+mod fresh_publish;
+mod limits;
 
 pub(crate) fn tests() -> Vec<Test> {
     let commands = |tag: &'static str| {
         Setup::builtin(Helm::Four, tag, 1).test(&format!("commands, {}", version(tag)), commands)
     };
-    let delays = |tag: &'static str| {
-        let name = format!("delayed messages, {}", version(tag));
-        Setup::builtin(Helm::Four, tag, 1).test(&name, delays::survive_a_restart)
+    let on_each_version = |name: &str, body: fn(&mut World)| {
+        [OLD, MNESIA, KHEPRI].map(|tag| {
+            Setup::builtin(Helm::Four, tag, 1)
+                .test(&format!("{name}, {}", version(tag)), body)
+                .long()
+        })
     };
-    vec![
+
+    let mut tests = vec![
+        Setup::builtin(Helm::Four, KHEPRI, 1).test("large headers", limits::large_headers),
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("reads end with mqctl", limits::reads_end_with_mqctl)
+            .long(),
         commands(OLD).long(),
         commands(MNESIA).long(),
         commands(KHEPRI).long(),
         Setup::builtin(Helm::Three, KHEPRI, 1).test("killed move", killed_move).long(),
         Setup::builtin(Helm::Four, MNESIA, 2).test("between brokers", between_brokers).long(),
-        delays(OLD).long(),
-        delays(MNESIA).long(),
-        delays(KHEPRI).long(),
-    ]
+    ];
+    tests.extend(on_each_version("delayed messages", delays::survive_a_restart));
+    tests.extend(on_each_version("mixed sizes", limits::mixed_sizes));
+    tests.extend(on_each_version("no dead-letter cycle", fresh_publish::no_dead_letter_cycle));
+    tests
+        .extend(on_each_version("transient messages", fresh_publish::transient_messages_stay_safe));
+    tests
 }
 
 fn queues(world: &World, verb: &str, args: &[&str]) -> RunResult {

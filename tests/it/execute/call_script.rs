@@ -8,14 +8,14 @@ use mqctl::kube::target::Target;
 use mqctl::rabbitmq::broker::Function;
 use mqctl::system::secret::SecretStore;
 
-const ANSWERS: &str = r#"printf 'mqctl "by erl_call"\n{ok, ok}'"#;
+const ANSWERS: &str = r#"printf 'mqctl-result %s\n{ok, ok}' "$(printf '"by erl_call"' | base64)""#;
 
 /// Returns the exit code and all output. `erl_call` is the script that gets the call; the test of
 /// the connection before it exits with the variable `CONNECTS`.
 fn call(erl_call: &str, variables: &[(&str, &str)]) -> (i32, String) {
     let container = tempfile::tempdir().unwrap();
     let cli = r#"[ "$HOME" != /no-cookie ] || exit 1
-        echo 'RABBITMQ_ERLANG_COOKIE env variable support is deprecated'; echo 'mqctl "by the CLI"'; echo ok"#;
+        echo 'RABBITMQ_ERLANG_COOKIE env variable support is deprecated'; echo "mqctl-result $(printf '"by the CLI"' | base64)"; echo ok"#;
     for (name, script) in [("erl_call", erl_call), ("rabbitmqctl", cli)] {
         let file = container.path().join(name);
         std::fs::write(
@@ -77,8 +77,10 @@ fn never_repeats_a_call_and_never_waits_twice() {
         call("echo 'connection closed' >&2; echo 16#1f8b; exit 1", &[]),
         (69, "Error: connection closed\n".into())
     );
-    assert_eq!(call("exit 124", &[]), (124, String::new()));
-    assert_eq!(call(ANSWERS, &[("CONNECTS", "124")]), (124, String::new()));
+
+    let timed_out = (124, "Error: the broker did not answer in time\n".to_owned());
+    assert_eq!(call("exit 124", &[]), timed_out);
+    assert_eq!(call(ANSWERS, &[("CONNECTS", "124")]), timed_out);
 }
 
 #[test]

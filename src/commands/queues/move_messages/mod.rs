@@ -100,6 +100,12 @@ fn step(profile: &str, source: &LiveQueue, target: Option<&LiveQueue>, total: u6
 
     let mut impact = Impact::Modifying;
     if let Some(target) = target {
+        if source.facts.kind == "quorum" && target.facts.kind == "classic" {
+            effects.push(format!(
+                "{to} is a classic queue, which has no replicas; it will store all of these \
+                 messages as persistent"
+            ));
+        }
         require_room(profile, source, target, total)?;
         if target.facts.max_length.or(target.facts.max_bytes).is_some() {
             effects

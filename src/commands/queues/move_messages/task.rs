@@ -1,4 +1,4 @@
-//! Moves messages in calls of a few seconds each, because a call goes on if mqctl is killed.
+//! Moves messages in calls of a few seconds each, between which mqctl shows its progress.
 
 use std::time::Duration;
 
@@ -38,16 +38,18 @@ pub(super) struct MoveMessages {
 
 impl Task for MoveMessages {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.op(target, self.total)]
+        vec![self.op(target, self.total, None)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let mut moved = 0;
+        let mut memory_baseline = None;
         loop {
             let result = self
-                .move_some(run, self.total - moved)
+                .move_some(run, self.total - moved, memory_baseline)
                 .with_context(|| format!("stopped after at least {}", self.share(moved)))?;
             moved += result.moved;
+            memory_baseline = result.memory_baseline;
             let left = result.left.map(|depth| depth.ready);
             run.report.set(MoveCount { moved, left });
 
@@ -63,15 +65,23 @@ impl Task for MoveMessages {
 }
 
 impl MoveMessages {
-    fn op(&self, target: &Target, limit: u64) -> Op {
-        let input = json!({"queue": self.source, "to": self.to, "limit": limit});
+    fn op(&self, target: &Target, limit: u64, memory_baseline: Option<u64>) -> Op {
+        let mut input = json!({"queue": self.source, "to": self.to, "limit": limit});
+        if let Some(bytes) = memory_baseline {
+            input["memoryBaseline"] = bytes.into();
+        }
         Function::MoveMessages.with(input).within(CALL_LIMIT).op(target, &self.pod)
     }
 
-    fn move_some(&self, run: &Execution<'_>, limit: u64) -> Result<MoveResult> {
+    fn move_some(
+        &self,
+        run: &Execution<'_>,
+        limit: u64,
+        memory_baseline: Option<u64>,
+    ) -> Result<MoveResult> {
         run.context.stop_if_interrupted()?;
         run.lock.require_held(run)?;
-        ask(run.context, "move", self.op(&run.plan.target, limit).command())
+        ask(run.context, "move", self.op(&run.plan.target, limit, memory_baseline).command())
     }
 
     fn share(&self, moved: u64) -> String {

@@ -25,6 +25,10 @@ mod page;
 /// The bytes of all bodies together. The broker holds several copies of its answer in memory.
 const ALL_BODIES: u64 = 4 << 20;
 
+/// The bytes of headers for all messages together, and for a single one.
+const ALL_HEADERS: u64 = 2 << 20;
+const HEADERS_OF_ONE: u64 = 32 << 10;
+
 /// Show the first messages of a queue, and leave them in it
 ///
 /// Groups dead letters by reason and origin. No message is deleted or reordered, and no delivery
@@ -59,8 +63,13 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
     let limit = args.limit.min(queue.depth.ready);
     let mut messages = Vec::new();
     if limit > 0 && may_read(context, &queue, limit)? {
-        let bytes = if args.full || context.json() { ALL_BODIES / limit } else { page::EXCERPT };
-        let input = json!({"queue": queue.name, "limit": limit, "bodyBytes": bytes});
+        let (body, headers) = if args.full || context.json() {
+            (ALL_BODIES / limit, HEADERS_OF_ONE.min(ALL_HEADERS / limit))
+        } else {
+            (page::EXCERPT, 0)
+        };
+        let input =
+            json!({"queue": queue.name, "limit": limit, "bodyBytes": body, "headerBytes": headers});
         let call = Function::PeekMessages.with(input).within(Duration::from_secs(120));
         messages = ask(context, "read the messages", &call.on(&release.target, &queue.pod))?;
     }

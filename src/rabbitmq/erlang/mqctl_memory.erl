@@ -1,0 +1,98 @@
+%% Makes a broker let go of the messages that a peek or a move has passed through it.
+%%
+%% RabbitMQ keeps them for a while: as garbage of its processes, in the write-ahead log of quorum queues, and before 3.12 in
+%% classic queues. That suits clients, but a move is faster than they are, and would raise a memory alarm.
+-module(mqctl_memory).
+
+-export([start/1, release/4, baseline/1]).
+
+-type queue() :: tuple().
+-type tally() :: #{bytes := non_neg_integer(), baseline := non_neg_integer()}.
+
+
+%% `Baseline` is the size of the broker before the work began. Only an earlier call of the same move knows one.
+-spec start(non_neg_integer() | null) -> tally().
+start(null) -> start(resident_bytes());
+start(Baseline) -> #{bytes => 0, baseline => Baseline}.
+
+
+-spec baseline(tally()) -> non_neg_integer().
+baseline(#{baseline := Baseline}) ->
+    Baseline.
+
+
+%% Call this with the sizes of the messages that were read from the source and confirmed by the targets. The caller must no
+%% longer refer to the messages.
+-spec release(queue(), [queue()], [non_neg_integer()], tally()) -> tally().
+release(Source, Targets, Sizes, #{bytes := Before, baseline := Baseline} = Tally) ->
+    case Before + lists:sum(Sizes) of
+        Bytes when Bytes < 8000000 ->
+            Tally#{bytes := Bytes};
+        _ ->
+            erlang:garbage_collect(),
+            [ write_out(mqctl_queues:type(Target), Target) || Target <- Targets ],
+            [ collect_garbage(Queue) || Queue <- [Source | Targets] ],
+            start(await_shrinking(lists:max(Sizes), Baseline))
+    end.
+
+
+%% Erlang caches freed blocks of more than 512 KB, and returns one per second to the kernel. If waiting doesn't help, the memory
+%% is in use, and counts toward the baseline from now on.
+await_shrinking(LargestMessage, Baseline) when LargestMessage < 512000 ->
+    Baseline;
+await_shrinking(_LargestMessage, Baseline) ->
+    HasShrunk = fun() -> resident_bytes() < Baseline + (32 bsl 20) andalso ok end,
+    case catch mqctl_errors:retry(HasShrunk, 40) of
+        ok -> Baseline;
+        _ -> resident_bytes()
+    end.
+
+
+resident_bytes() ->
+    {ok, Status} = prim_file:read_file("/proc/self/status"),
+    {match, [Kilobytes]} = re:run(Status, "VmRSS:[^0-9]*([0-9]+)", [{capture, [1], binary}]),
+    binary_to_integer(Kilobytes) * 1024.
+
+
+write_out(quorum, Queue) ->
+    Brokers = running_members(Queue),
+    erpc:multicall(Brokers, ra_log_wal, force_roll_over, [ra_log_wal], 5000),
+    erpc:multicall(Brokers, ra_log_segment_writer, await, [ra_log_segment_writer], 5000);
+%% A queue pages out only when its target falls. The memory monitor sets its own again within seconds. RabbitMQ 4 has neither
+%% the function nor the need.
+write_out(classic, Queue) ->
+    [ rabbit_amqqueue:set_ram_duration_target(amqqueue:get_pid(Queue), Seconds)
+      || erlang:function_exported(rabbit_amqqueue, set_ram_duration_target, 2), Seconds <- [infinity, 0] ].
+
+
+collect_garbage(Queue) ->
+    [ catch collect_garbage(Broker, Pid) || Broker <- running_members(Queue), Pid <- processes_of(Queue, Broker), is_pid(Pid) ].
+
+
+%% The collection copies the heap, which is large in a long queue. So it must free more than it costs.
+collect_garbage(Broker, Pid) ->
+    [{_, Heap}, {_, Collector}] = ask(Broker, erlang, process_info, [Pid, [memory, garbage_collection_info]]),
+    mqctl_limits:binary_bytes(Collector) > max(Heap, 4000000) andalso ask(Broker, erlang, garbage_collect, [Pid]).
+
+
+processes_of(Queue, Broker) ->
+    case amqqueue:get_pid(Queue) of
+        {Server, _Leader} ->
+            [ catch ask(Broker, erlang, whereis, [Name]) || Name <- [Server, ra_log_wal, ra_log_segment_writer] ];
+        Pid ->
+            Vhost = amqqueue:get_vhost(Queue),
+            [Pid | [ catch ask(Broker, rabbit_vhost_msg_store, vhost_store_pid, [Vhost, Store]) || Store <- [msg_store_persistent, msg_store_transient] ]]
+    end.
+
+
+running_members(Queue) ->
+    Members =
+        case mqctl_queues:type(Queue) of
+            classic -> [amqqueue:qnode(Queue)];
+            quorum -> mqctl_versions:member_brokers(Queue)
+        end,
+    [ Broker || Broker <- Members, lists:member(Broker, [node() | nodes()]) ].
+
+
+ask(Broker, Module, Function, Arguments) ->
+    erpc:call(Broker, Module, Function, Arguments, 1000).
