@@ -304,6 +304,6 @@ fn offers_a_policy_that_keeps_the_settings_of_a_delay_queue() {
 
     let found = finding(&delay(0), "AT-MOST-ONCE");
     assert_eq!(found["severity"], "information");
-    assert_snapshot!(found["fix"].as_str().unwrap(), @"");
+    assert_snapshot!(found["fix"].as_str().unwrap(), @r#"mqctl ctl prodmq -- set_policy --vhost=shop --apply-to=queues --priority=5 at-least-once.retry.5s '^retry\.5s$' '{"dead-letter-exchange":"work","dead-letter-strategy":"at-least-once","message-ttl":5000,"overflow":"reject-publish"}'"#);
     assert_eq!(finding(&delay(1), "AT-MOST-ONCE"), Value::Null);
 }

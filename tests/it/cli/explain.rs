@@ -278,6 +278,11 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             fresh.profile("prodmq", &format!("{PROFILE}storage: {{class: rook-ceph-block}}\n"));
             return Some(fresh.run(&INSTALL));
         }
+        ErrorCode::MissingObject => {
+            let next = upgrade::DEPLOYED
+                .replace("terminationGracePeriodSeconds: 600", "priorityClassName: missing");
+            return Some(upgrade::changed(&next).run(&INSTALL));
+        }
         ErrorCode::Volumes => {
             return Some(invalid_input::after_a_delete("16Gi", "standard").run(&INSTALL));
         }
@@ -339,6 +344,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         }
         ErrorCode::BootMnesia
         | ErrorCode::KhepriLeader
+        | ErrorCode::BlankVolume
         | ErrorCode::Cookie
         | ErrorCode::CredPvc
         | ErrorCode::Split
@@ -347,6 +353,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::Unacked
         | ErrorCode::Redelivery
         | ErrorCode::DeadLetters
+        | ErrorCode::AtMostOnce
         | ErrorCode::Dropped
         | ErrorCode::Unroutable
         | ErrorCode::Leak

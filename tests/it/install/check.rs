@@ -21,7 +21,7 @@ fn passes_without_a_profile_and_changes_nothing() {
     world.remove("work/profiles/prodmq.yaml");
     let run = world.run(&["check", "-n", "shop"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl check -n shop   [exit 0]
     test / shop / default settings
     tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
@@ -29,6 +29,7 @@ fn passes_without_a_profile_and_changes_nothing() {
     permissions   passed    you have all 22 permissions for an installation
     storage       passed    StorageClass `standard` exists
     admission     passed    a dry run in namespace `default` accepts all objects
+    references    passed    no object that the pods refer to is missing
 
     passed · next: mqctl --namespace shop init
     ");
@@ -62,6 +63,7 @@ fn reports_all_failed_checks_at_once() {
     admission     failed    the API server rejects an object: pods "prodmq-0" is forbidden: failed quota: team: must specify limits.cpu
       hint: change `values.resources` in the profile, or ask an administrator; then run the same command again
       hint: mqctl explain ADMISSION
+    references    passed    no object that the pods refer to is missing
 
     failed · fix before you install: permissions, storage, admission
     "#);

@@ -58,7 +58,13 @@ fn check_plan_and_upgrade_name_a_misspelled_secret() {
 
     let upgrade = world.run(&UPGRADE).assert_exit(78);
     upgrade.assert_unchanged();
-    assert_snapshot!(upgrade.output(), @"");
+    assert_snapshot!(upgrade.output(), @r"
+    $ mqctl upgrade prodmq --yes   [exit 78]
+    error: a new pod could not start: variable `TOKEN` of container `agent` refers to Secret `ldap`, which does not exist; nothing was changed
+    hint: correct the reference in the profile
+    hint: kubectl --context test --namespace rabbitmq create secret generic ldap --from-file=token=FILE   # or, if the reference is right
+    see: mqctl explain MISSING-OBJECT
+    ");
     assert_eq!(world.run(&PLAN).assert_exit(78).stderr, upgrade.stderr);
 
     let report = world.run(&["check", "prodmq", "-o", "json"]).assert_exit(1).json();
@@ -210,6 +216,19 @@ fn a_change_without_a_restart_goes_ahead() {
     world.run(&UPGRADE).assert_exit(0);
 }
 
+#[test]
+fn restart_refuses_if_an_object_has_disappeared() {
+    let world = World::installed();
+    let mut set = objects::stateful_set(3, &world.digest());
+    set["spec"]["template"]["spec"] = ldap_variable();
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+    world.object("statefulset.prodmq", &set);
+
+    let run = world.run(&["restart", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("Secret `ldap`, which does not exist"), "{run}");
+}
+
 /// The last pod has the variable already, and Kubernetes can't create its container.
 fn stuck(next: &Value, message: &str) -> World {
     let world = doctor::probed(adding(next, &[]));
@@ -235,7 +254,10 @@ fn doctor_does_not_advise_the_same_upgrade() {
 
     let finding = first_finding(&world);
     assert_eq!(finding["code"], "MISSING-OBJECT", "{finding:#}");
-    assert_snapshot!(format!("{}\n{}", finding["message"], finding["steps"]), @"");
+    assert_snapshot!(format!("{}\n{}", finding["message"], finding["steps"]), @r#"
+    "prodmq-2 cannot start: variable `TOKEN` of container `agent` refers to Secret `ldap`, which has no key `token`"
+    [{"command":"kubectl --context test --namespace rabbitmq patch secret ldap --patch '{\"stringData\":{\"token\":\"VALUE\"}}'"}]
+    "#);
 }
 
 #[test]
