@@ -173,9 +173,17 @@ without_history_headers({content, _, Properties, _, _, _} = Content) when is_lis
             {value, {_, Type, Deaths}, Others} -> rabbit_misc:set_table_value(Others, <<"x-death-before-move">>, Type, Deaths);
             false -> Headers
         end,
-    rabbit_binary_generator:clear_encoded_content(setelement(3, Content, setelement(4, Properties, Renamed)));
+    encoded(rabbit_binary_generator:clear_encoded_content(setelement(3, Content, setelement(4, Properties, Renamed))));
 without_history_headers(Content) ->
     Content.
+
+
+%% A classic queue guesses the size of headers that aren't encoded, and would keep large ones in its index in memory.
+encoded(Content) ->
+    case erlang:function_exported(rabbit_binary_generator, ensure_content_encoded, 2) of
+        true -> rabbit_binary_generator:ensure_content_encoded(Content, rabbit_framing_amqp_0_9_1);
+        false -> rabbit_binary_generator:ensure_content_encoded(Content)
+    end.
 
 
 %% Makes a classic queue keep the messages across a restart, whatever their `delivery_mode`.
