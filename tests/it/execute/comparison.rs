@@ -75,7 +75,7 @@ fn error_of(run: &Transcript) -> &str {
 fn says_what_it_has_checked() {
     let run = World::installed().run(&RESTART[..3]).assert_exit(0);
     let summary = "No unexpected loss: checked 3 volumes, 37 durable queues and 1,204 messages";
-    assert!(run.stderr.contains(summary), "{}", run.stderr);
+    assert!(run.comparison.contains(summary), "{}", run.comparison);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn names_everything_that_is_missing() {
       queue `orders` is gone, with 200 messages
       queue `empty` is gone
     hint: mqctl doctor prodmq   # looks for the cause
-    hint: mqctl explain DATA-LOST
+    see: mqctl explain DATA-LOST
     ");
 
     assert_eq!(
@@ -255,7 +255,7 @@ fn compares_the_volumes_of_stopped_brokers() {
     for (command, when) in [("stop", "after"), ("start", "before")] {
         let run = world.run(&[command, "prodmq", "--yes", "--confirm", "prodmq"]).assert_exit(0);
         let summary = format!("3 volumes, but no queues (no broker was running {when} the change)");
-        assert!(run.stderr.contains(&summary), "{}", run.stderr);
+        assert!(run.comparison.contains(&summary), "{}", run.comparison);
     }
 }
 

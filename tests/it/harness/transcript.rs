@@ -15,6 +15,8 @@ pub struct Transcript {
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
+    /// The line that ends every change if no data is missing. It is left out of `stderr`.
+    pub comparison: String,
     /// The processes in the order of their start. Adjacent reads are sorted, because they may run
     /// in parallel.
     pub calls: Vec<Call>,
@@ -60,12 +62,6 @@ impl Transcript {
         shown
     }
 
-    /// Leaves out the line with which every change ends if no data is missing.
-    fn shown_stderr(&self) -> String {
-        let lines = self.stderr.split_inclusive('\n');
-        lines.filter(|line| !line.contains("s No unexpected loss: ")).collect()
-    }
-
     /// Returns the pods in which a command ran, each once.
     pub fn asked_pods(&self) -> Vec<&str> {
         let arguments =
@@ -93,7 +89,7 @@ impl Transcript {
     pub fn output(&self) -> String {
         let mut text = format!("$ {}   [exit {}]\n", self.line, self.code.unwrap());
         text.push_str(&self.stdout);
-        text.push_str(&self.shown_stderr());
+        text.push_str(&self.stderr);
         text
     }
 
@@ -108,7 +104,7 @@ impl fmt::Display for Transcript {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let code = self.code.map_or_else(|| "a signal".to_owned(), |code| format!("exit {code}"));
         writeln!(f, "$ {}   [{code}]", self.line)?;
-        for (name, text) in [("stdout", &self.stdout), ("stderr", &self.shown_stderr())] {
+        for (name, text) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {
             text.lines().try_for_each(|line| writeln!(f, "{name} | {line}").map(drop))?;
         }
         for (number, call) in self.shown_calls().iter().enumerate() {

@@ -277,11 +277,16 @@ impl World {
         let before = self.files();
         let output = command.stdin(Stdio::null()).output().unwrap();
         crate::harness::output_schema::assert_matches(&output.stdout);
+
+        let stderr = self.normalize(&output.stderr);
+        let (comparison, stderr): (Vec<&str>, Vec<&str>) =
+            stderr.split_inclusive('\n').partition(|line| line.contains("s No unexpected loss: "));
         let transcript = Transcript {
             line: format!("mqctl {}", shell_words::join(args)),
             code: output.status.code(),
             stdout: self.normalize(&output.stdout),
-            stderr: self.normalize(&output.stderr),
+            stderr: stderr.concat(),
+            comparison: comparison.concat(),
             calls: self.calls(),
             wrote: self.written_since(&before),
         };
