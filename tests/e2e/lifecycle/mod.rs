@@ -2,6 +2,7 @@
 
 mod expose;
 mod first_use;
+mod guards;
 mod init;
 mod interrupted;
 mod journey;
@@ -24,6 +25,7 @@ pub(crate) fn tests() -> Vec<Test> {
         whole_life::tests(),
         journey::tests(),
         stop_start::tests(),
+        guards::tests(),
         interrupted::tests(),
         first_use::tests(),
         rebuild::tests(),

@@ -220,7 +220,7 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
     recovery strategies
       1   start all together   loses nothing   about 30 s   recommended
       -   newest-first        refused: on Khepri the order does not matter
-      -   forget              refused: on Khepri a blank member rejoins by itself
+      -   forget              refused: no volume is lost
       -   replace             refused: name the broker whose data is given up with --broker
       -   force-boot          refused: on Khepri a force boot has no effect: use `together`
       -   khepri-standalone   refused: a majority of volumes is left and boots by itself: use `together`

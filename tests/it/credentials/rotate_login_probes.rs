@@ -162,7 +162,7 @@ fn restarts_a_single_broker_after_changing_its_password() {
     PODS[1..].iter().for_each(|pod| world.remove(&format!("cluster/pod.{pod}")));
     let profile = std::fs::read_to_string(world.path("work/profiles/prodmq.yaml")).unwrap();
     world.profile("prodmq", &format!("{profile}replicas: 1\n"));
-    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @"
+    assert_snapshot!(world.run(&DRY).assert_exit(0).output(), @r"
     $ mqctl credentials rotate prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     a new password; pods restart one by one, because their probes log in
 
@@ -173,6 +173,8 @@ fn restarts_a_single_broker_after_changing_its_password() {
       5  changes   prodmq.secrets.yaml              the new password replaces the old one
       6  changes   Secret prodmq-mqctl-credentials  removes the old password
       7  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
+
+    warning: with fewer than 3 brokers, quorum queues and streams are unavailable during a restart
     ");
 }
 

@@ -10,7 +10,7 @@ use crate::harness::world::{PROFILE, SECRETS_FILE, World};
 fn stops_brokers_in_order_and_keeps_the_data() {
     let world = World::installed();
     let run = world.run(&["delete", "prodmq", "--yes"]);
-    assert_snapshot!(abbreviate(&run), @"
+    assert_snapshot!(abbreviate(&run), @r"
     $ mqctl delete prodmq --yes   [exit 0]
     stdout | kept: volumes data-prodmq-0, data-prodmq-1, data-prodmq-2, Secret prodmq-mqctl-credentials, profile
     stdout | restore with all messages: mqctl install prodmq     delete all data: mqctl delete prodmq --purge
@@ -24,20 +24,21 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     2. reads helm status prodmq --output json HELM_TARGET
     3. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (13 access reviews)
-    4. reads kubectl TARGET get statefulsets,pods,services,persistentvolumeclaims,secrets,leases --selector 'app.kubernetes.io/instance=prodmq' --output json
-    5. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
+    4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    5. reads kubectl TARGET get pods,persistentvolumeclaims,secrets --selector 'app.kubernetes.io/instance=prodmq' --output json
+    6. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    6. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/deleted-brokers=3'
-    7. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
-    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
-    9. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
-    10. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
-    11. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
-    12. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
-    13. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
-    14. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
-    15. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
-    16. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    7. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/deleted-brokers=3'
+    8. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    9. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
+    10. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
+    11. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
+    12. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
+    13. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
+    14. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
+    15. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    16. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    17. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
     let left = world.files_below("cluster");
@@ -184,6 +185,14 @@ fn a_failed_step_stops_the_delete() {
     assert_snapshot!(serde_json::to_string_pretty(&report).unwrap(), @r#"
     {
       "apiVersion": "mqctl/v1",
+      "comparison": {
+        "inconclusive": [],
+        "messages": 1204,
+        "missing": [],
+        "queues": 37,
+        "volumes": 3,
+        "warnings": []
+      },
       "done": [
         {
           "seconds": 0,

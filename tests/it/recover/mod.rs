@@ -194,7 +194,7 @@ fn resolves_a_khepri_deadlock() {
     recovery strategies
       1   start all together   loses nothing   about 30 s   recommended
       -   newest-first        refused: on Khepri the order does not matter
-      -   forget              refused: on Khepri a blank member rejoins by itself
+      -   forget              refused: no volume is lost
       -   replace             refused: name the broker whose data is given up with --broker
       -   force-boot          refused: on Khepri a force boot has no effect: use `together`
       -   khepri-standalone   refused: a majority of volumes is left and boots by itself: use `together`
@@ -384,8 +384,8 @@ fn starts_the_only_khepri_volume_alone() {
       1   continue with prodmq-2 alone, then let prodmq-0 and prodmq-1 rejoin   classic queues of prodmq-0, prodmq-1 come back empty; what only they knew is lost   about 90 s   recommended
       -   together       refused: no majority of volumes is left: blank brokers would form a new, empty cluster
       -   newest-first   refused: on Khepri the order does not matter
-      -   forget         refused: on Khepri a blank member rejoins by itself
-      -   replace        refused: name the broker whose data is given up with --broker
+      -   forget         refused: only a majority of the volumes can forget a member
+      -   replace        refused: prodmq-1 does not run, and all other brokers must
       -   force-boot     refused: on Khepri a force boot has no effect: use `khepri-standalone`
       -   repair         refused: no broker runs without its metadata
 

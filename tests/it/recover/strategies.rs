@@ -150,11 +150,11 @@ fn handles_one_lost_volume() {
     ");
     let mut khepri = nodes("4.3-kill9-all");
     blank(&mut khepri, &[1]);
-    assert_snapshot!(told(&weighed(khepri), None), @"
-    -> together          start rmq-0 and rmq-2 together, then the others: classic queues of rmq-1 come back empty
+    assert_snapshot!(told(&weighed(khepri), None), @r"
+       together          start rmq-0 and rmq-2 together, then the others: classic queues of rmq-1 come back empty
        newest-first      refused: on Khepri the order does not matter
-       forget            refused: on Khepri a blank member rejoins by itself
-       replace           refused: name the broker whose data is given up with --broker
+    -> forget            keep rmq-0 and rmq-2, forget rmq-1, then let it rejoin: loses the classic queues of rmq-1 with their messages
+       replace           refused: rmq-0 does not run, and all other brokers must
        force-boot        refused: on Khepri a force boot has no effect: use `together`
        khepri-standalone refused: a majority of volumes is left and boots by itself: use `together`
        repair            refused: no broker runs without its metadata
@@ -180,11 +180,11 @@ fn handles_the_loss_of_the_newest_volume() {
 fn handles_a_lost_khepri_majority() {
     let mut khepri = nodes("4.3-kill9-all");
     blank(&mut khepri, &[0, 1]);
-    assert_snapshot!(told(&weighed(khepri), None), @"
+    assert_snapshot!(told(&weighed(khepri), None), @r"
        together          refused: no majority of volumes is left: blank brokers would form a new, empty cluster
        newest-first      refused: on Khepri the order does not matter
-       forget            refused: on Khepri a blank member rejoins by itself
-       replace           refused: name the broker whose data is given up with --broker
+       forget            refused: only a majority of the volumes can forget a member
+       replace           refused: rmq-1 does not run, and all other brokers must
        force-boot        refused: on Khepri a force boot has no effect: use `khepri-standalone`
     -> khepri-standalone continue with rmq-2 alone, then let rmq-0 and rmq-1 rejoin: classic queues of rmq-0, rmq-1 come back empty; what only they knew is lost
        repair            refused: no broker runs without its metadata

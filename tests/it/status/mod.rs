@@ -15,7 +15,7 @@ use crate::harness::world::World;
 #[test]
 fn shows_a_healthy_release() {
     let run = World::installed().run(&["status", "prodmq"]);
-    assert_snapshot!(abbreviate(&run), @"
+    assert_snapshot!(abbreviate(&run), @r"
     $ mqctl status prodmq   [exit 0]
     stdout | test / rabbitmq / prodmq     healthy     builtin 1.1.0 · RabbitMQ 4.3.6 (Khepri) · revision 1, deployed
     stdout | 
@@ -32,7 +32,7 @@ fn shows_a_healthy_release() {
     2. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
     3. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read
     4. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
-    5. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
+    5. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
     ");
 }
 
