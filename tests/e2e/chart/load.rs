@@ -58,6 +58,7 @@ fn holds_under_load(world: &mut World) {
     world.set_field("/values", json!({}));
     world.set_field("/storage", json!({}));
     world.install();
+    assert_eq!(log_limit(world), 64 << 20);
     let perf_test = PerfTest::download(world);
 
     for kind in ["quorum", "classic", "stream"] {
@@ -80,8 +81,6 @@ fn holds_under_load(world: &mut World) {
         assert_unharmed(world, &format!("saturating a {kind} queue"));
         world.namespace.shell("mq-0", &format!("rabbitmqctl delete_queue {kind}"));
     }
-
-    assert_eq!(log_limit(world), 64 << 20);
 }
 
 fn ends_the_alarm_of_a_large_log(world: &mut World) {

@@ -1,6 +1,7 @@
 %% Asks the peers of a broker with a blank volume whether they count it as a member of their cluster.
 %%
 %% peer-check.sh runs this with escript. The exit code is 0 if they don't, 10 if they do, and 11 if that remains unknown.
+%% Before Erlang 27, escript interprets this file, and can't evaluate `fun name/1`.
 -module('peer-check').
 
 -export([main/1]).
@@ -14,7 +15,7 @@
 main([Base, Broker | Peers]) ->
     register(peer_check, self()),
     Deadline = erlang:monotonic_time(second) + ?PATIENCE_SECONDS,
-    Decide = fun() -> peer_check ! decide(Base, list_to_atom(Broker), lists:map(fun list_to_atom/1, Peers), Deadline) end,
+    Decide = fun() -> peer_check ! decide(Base, list_to_atom(Broker), [ list_to_atom(Peer) || Peer <- Peers ], Deadline) end,
     spawn_link(Decide),
 
     %% The verdict may also come from the check of a peer.
@@ -36,7 +37,7 @@ decide(Base, Broker, Peers, Deadline) ->
             new;
         {_, _, [blank]} ->
             %% A first installation. Tell the waiting peers, because this pod won't answer them until its broker is up.
-            rpc:multicall(lists:map(fun check_of/1, Peers), erlang, send, [peer_check, new], 2000),
+            rpc:multicall([ check_of(Peer) || Peer <- Peers ], erlang, send, [peer_check, new], 2000),
             new;
         _ when IsLate ->
             unknown;
@@ -61,8 +62,8 @@ ask(Base, Broker, Peer) ->
                 false -> unknown
             end;
         _ ->
-            case net_kernel:connect_node(check_of(Peer)) of
-                true -> blank;
+            case call(check_of(Peer), erlang, whereis, [peer_check]) of
+                Check when is_pid(Check) -> blank;
                 _ -> unknown
             end
     end.

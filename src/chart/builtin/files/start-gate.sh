@@ -83,12 +83,10 @@ lay_default_user() {
     "$(binary "$given/username")" "$(binary "$given/password")" >"$seed")
 }
 
-# RabbitMQ 4.3 reads the first setting, and older versions the second. Unlike rabbitmq.conf, this file may contain settings
-# that a version doesn't know, so it works with any image tag and during an upgrade. rabbitmq.conf overrides it.
+# This is quorum_queue.wal_max_size_bytes of RabbitMQ 4.3. Older versions don't start with that key in rabbitmq.conf, but they
+# ignore it here, so the chart works with any image tag and during an upgrade. rabbitmq.conf overrides this file.
 limit_write_ahead_log() {
-  cat >"$HOME/wal.config" <<END
-[{rabbit, [{quorum_wal_max_size_bytes, $MQCTL_WAL_BYTES}]}, {ra, [{wal_max_size_bytes, $MQCTL_WAL_BYTES}]}].
-END
+  echo "[{rabbit, [{quorum_wal_max_size_bytes, $MQCTL_WAL_BYTES}]}]." >"$HOME/wal.config"
 }
 
 # Both sides show the certificate and check it against ca.crt. All brokers have the same one, so they look for the name of

@@ -43,6 +43,10 @@ default_queue_type = quorum
 # the page cache and the garbage collector need the rest.
 total_memory_available_override_value = {{ div (mul (include "mqctl-rabbitmq.bytes" . | int64) 8) 10 }}
 {{- end }}
+{{- with include "mqctl-rabbitmq.walBytes" . }}
+# RabbitMQ 4.3 ignores this line. start-gate gives it the same size under its new key.
+raft.wal_max_size_bytes = {{ . }}
+{{- end }}
 {{- if ne (include "mqctl-rabbitmq.config.limitIsSet" (list . "vm_memory_high_watermark")) "true" }}
 vm_memory_high_watermark.relative = 0.6
 {{- end }}
