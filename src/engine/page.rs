@@ -94,7 +94,10 @@ impl Plan {
             self.count(Impact::Destructive)
         ));
 
-        page.lines(self.steps.iter().flat_map(Step::consent_lines));
+        // Without their steps, the same effect of several steps would read like a stutter.
+        let mut effects: Vec<String> = self.steps.iter().flat_map(Step::consent_lines).collect();
+        effects.dedup();
+        page.lines(effects);
         for diff in self.diffs() {
             page.append(diff.clone());
         }

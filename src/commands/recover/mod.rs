@@ -215,6 +215,10 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
 fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
     let mut outage = Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &[])?;
     outage.read_volumes(context, true)?;
+
+    // The evidence must be saved even if no broker lists the queues. `replace` then shows as
+    // refused, with that reason.
+    outage.read_queues(context, None).ok();
     let evidence = &outage.readings.evidence;
 
     let report = outage.report();

@@ -67,11 +67,16 @@ fn set_with_file() -> Value {
     );
     let pod = &mut set["spec"]["template"]["spec"];
     pod["containers"][0]["env"] = json!([{"name": "RABBITMQ_PASSWORD_FILE", "value": "/opt/bitnami/rabbitmq/secrets/rabbitmq-password"}]);
-    pod["containers"][0]["volumeMounts"] =
-        json!([{"name": "secrets", "mountPath": "/opt/bitnami/rabbitmq/secrets"}]);
-    pod["volumes"] =
-        json!([{"name": "secrets", "projected": {"sources": [{"secret": {"name": SECRET}}]}}]);
+    let volume =
+        json!({"name": "secrets", "projected": {"sources": [{"secret": {"name": SECRET}}]}});
+    mount(pod, volume, "/opt/bitnami/rabbitmq/secrets");
     set
+}
+
+fn mount(pod: &mut Value, volume: Value, path: &str) {
+    let mount = json!({"name": volume["name"], "mountPath": path});
+    pod["containers"][0]["volumeMounts"].as_array_mut().unwrap().push(mount);
+    pod["volumes"].as_array_mut().unwrap().push(volume);
 }
 
 fn stable() -> World {
@@ -217,8 +222,7 @@ fn checks_the_actual_probes_of_the_statefulset() {
     assert_eq!(said("groundhog2k", "2.3.6", &by_cli), [false, false]);
     let mut by_script = by_cli;
     let pod = &mut by_script["spec"]["template"]["spec"];
-    pod["volumes"] = json!([{"name": "scripts", "configMap": {"name": "prodmq-scripts"}}]);
-    pod["containers"][0]["volumeMounts"] = json!([{"name": "scripts", "mountPath": "/scripts"}]);
+    mount(pod, json!({"name": "scripts", "configMap": {"name": "prodmq-scripts"}}), "/scripts");
     pod["containers"][0]["livenessProbe"]["exec"]["command"] = json!(["/scripts/alive.sh"]);
     assert_eq!(said("groundhog2k", "2.3.6", &by_script), [true, false]);
     let pod = &mut by_script["spec"]["template"]["spec"];

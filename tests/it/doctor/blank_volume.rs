@@ -62,7 +62,8 @@ fn warns_about_an_affected_version_on_another_chart() {
 
         let mut snapshot = scenario.picture();
         let profile = "format: 1\nnamespace: rabbitmq\nreplicas: 3\n\
-                       chart: {ref: bitnami/rabbitmq, version: 14.7.0}\n";
+                       chart: {ref: bitnami/rabbitmq, version: 14.7.0}\n\
+                       image: {repository: bitnami/rabbitmq, tag: 4.0.5}\n";
         snapshot.profile = mqctl::profile::read(profile, Path::new("profiles/rmq.yaml")).unwrap();
         rules::findings(&snapshot).iter().any(|(_, finding)| finding.code == ErrorCode::BlankVolume)
     };

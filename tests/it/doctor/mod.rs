@@ -291,9 +291,9 @@ fn says_that_findings_are_hidden() {
 fn warnings_fail_only_with_strict() {
     let world = healthy();
     let text = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
-    world.write("cluster/statefulset.prodmq", &text.replace("\"replicas\":3", "\"replicas\":4"));
+    world.write("cluster/statefulset.prodmq", &text.replace("Parallel", "OrderedReady"));
     let run = world.run(&DOCTOR).assert_exit(0);
-    assert!(run.stdout.contains("‼ TWO-NODES"), "{run}");
+    assert!(run.stdout.contains("‼ BOOT-"), "{run}");
     world.run(&[&DOCTOR[..], &["--detailed-exitcode"]].concat()).assert_exit(2);
     world.run(&[&DOCTOR[..], &["--fail-on", "warning"]].concat()).assert_exit(4);
 }

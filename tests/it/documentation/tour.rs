@@ -57,8 +57,12 @@ fn tour_prints_the_documented_output() {
 fn add_default_memory(world: &World) {
     let set = std::fs::read(world.path("cluster/statefulset.prodmq")).unwrap();
     let mut set: Value = serde_json::from_slice(&set).unwrap();
-    set["spec"]["template"]["spec"]["containers"] =
-        json!([{"name": "rabbitmq", "resources": {"limits": {"memory": "1Gi"}}}]);
+    set["spec"]["template"]["spec"]["containers"] = json!([{
+        "name": "rabbitmq",
+        "resources": {"limits": {"memory": "1Gi"}},
+        "volumeMounts": [{"name": "data", "mountPath": "/var/lib/rabbitmq"}],
+    }]);
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
     world.object("statefulset.prodmq", &set);
 }
 

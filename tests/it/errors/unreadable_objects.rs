@@ -60,7 +60,7 @@ fn does_not_treat_an_unread_manifest_as_empty() {
 fn rejects_an_install_if_the_recovery_note_is_unreadable() {
     let world = World::installed();
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
-    world.respond("kubectl * get * configmap/prodmq-mqctl-evidence", 1, "", REFUSED);
+    world.respond("kubectl * get * configmap/prodmq-mqctl-evidence*", 1, "", REFUSED);
     world.run(&["install", "prodmq", "--yes"]).assert_exit(69).assert_unchanged();
 }
 

@@ -87,13 +87,27 @@ impl Family {
             taken(self.password, "rabbitmq-password"),
             taken(self.cookie, "rabbitmq-erlang-cookie"),
         ];
-        json!({"spec": {"containers": [{"name": "rabbitmq", "image": "docker.io/library/rabbitmq:4.3.6-management", "env": env}]}})
+        let folder = match self.chart {
+            "stable" => "/opt/bitnami/rabbitmq/var/lib/rabbitmq",
+            "bitnami" => "/opt/bitnami/rabbitmq/.rabbitmq/mnesia",
+            _ => "/var/lib/rabbitmq",
+        };
+        let broker = json!({
+            "name": "rabbitmq",
+            "image": "docker.io/library/rabbitmq:4.3.6-management",
+            "env": env,
+            "volumeMounts": [{"name": self.volume(), "mountPath": folder}],
+        });
+        json!({"spec": {"containers": [broker]}})
+    }
+
+    fn volume(&self) -> &'static str {
+        if self.chart == "groundhog2k" { "rabbitmq-volume" } else { "data" }
     }
 
     /// Returns the rendered StatefulSet.
     pub fn stateful_set(&self, secret: &str) -> Value {
-        let volume = if self.chart == "groundhog2k" { "rabbitmq-volume" } else { "data" };
-        let mut claim = json!({"metadata": {"name": volume}, "spec": {"resources": {"requests": {"storage": "8Gi"}}}});
+        let mut claim = json!({"metadata": {"name": self.volume()}, "spec": {"resources": {"requests": {"storage": "8Gi"}}}});
         if self.chart == "bitnami" {
             claim["spec"]["storageClassName"] = "standard".into();
         }

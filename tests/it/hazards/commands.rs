@@ -52,9 +52,9 @@ impl Row {
     }
 }
 
-/// These never look at a release, or run until Ctrl-C.
-const LEFT_OUT: [&str; 8] =
-    ["chart", "completions", "connect", "explain", "help", "man", "profile", "version"];
+/// These never look at a release, have no profile yet, or run until Ctrl-C.
+const LEFT_OUT: [&str; 9] =
+    ["chart", "completions", "connect", "explain", "help", "init", "man", "profile", "version"];
 
 const READS: [&str; 13] = [
     "backup list",
@@ -97,7 +97,6 @@ fn with_arguments() -> Vec<Row> {
 
     vec![
         Row::new(Reads, "list"),
-        Row::new(Reads, "init another"),
         Row::new(Reads, "export values prodmq"),
         Row::new(Reads, "backup list prodmq").given(backup::restorable),
         Row::new(Reads, "queues show prodmq orders"),

@@ -257,8 +257,10 @@ fn shortens_the_grace_period_if_a_hook_waits_for_a_quorum() {
         let world = World::installed();
         let mut set = objects::stateful_set(3, &world.digest());
         let hook = serde_json::json!({"preStop": {"exec": {"command": ["sh", hook]}}});
+        let mount = serde_json::json!({"name": "data", "mountPath": "/var/lib/rabbitmq"});
         set["spec"]["template"]["spec"]["containers"] =
-            serde_json::json!([{"name": "rabbitmq", "lifecycle": hook}]);
+            serde_json::json!([{"name": "rabbitmq", "lifecycle": hook, "volumeMounts": [mount]}]);
+        set["spec"]["volumeClaimTemplates"] = serde_json::json!([{"metadata": {"name": "data"}}]);
         world.object("statefulset.prodmq", &set);
         world.respond("kubectl * delete * --wait=false pod/*", 0, "", "");
         world.respond(

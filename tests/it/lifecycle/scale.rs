@@ -329,7 +329,11 @@ fn doctor_leaves_new_brokers_to_upgrade() {
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
 
     let run = world.run(&[&DOCTOR[..], &["--only", "FEWER-NODES", "-o", "json"]].concat());
-    assert_eq!(run.json()["findings"][0]["fix"], "mqctl upgrade prodmq", "{run}");
+    assert_eq!(
+        run.json()["verdict"],
+        "healthy",
+        "the profile alone makes no broker missing: {run}"
+    );
 
     let run = refused(&world, &["upgrade", "prodmq", "--dry-run", "-o", "json"], 0);
     assert!(steps(&run).iter().any(|step| step == "changes add queue members"), "{run}");

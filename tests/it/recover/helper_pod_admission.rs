@@ -85,7 +85,7 @@ fn helper_pods_of_a_deleted_release_follow_the_rendered_chart() {
     });
     world.write("cluster/template", &set.to_string());
     let run = world.run(&["recover", "prodmq", "--evidence-only", "--yes"]).assert_exit(0);
-    let pods: Value = serde_json::from_str(&run.changes()[0].stdin).unwrap();
+    let pods: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let spec = &pods["items"][0]["spec"];
     assert_eq!(spec["imagePullSecrets"], json!([{"name": "hub"}]));
     assert_eq!(spec["serviceAccountName"], Value::Null);

@@ -23,7 +23,7 @@ pub fn made_by(world: &World, template: &Value) -> Value {
     set["spec"]["template"] = template.clone();
     world.object("statefulset.prodmq", &set);
     let run = world.run(&RECOVER).assert_exit(0);
-    let pods: Value = serde_json::from_str(&run.changes()[0].stdin).unwrap();
+    let pods: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let mut pod = pods["items"][0].clone();
     pod["spec"]["containers"][0]["command"][4] = json!("(the probe)");
     pod
@@ -166,7 +166,7 @@ fn names_missing_permissions_for_exec_and_pods() {
     let forbidden = "Error from server (Forbidden): pods \"prodmq-0\" is forbidden: User \"ci\" cannot create resource \"pods/exec\"";
     world.respond("*exec*", 1, "", forbidden);
     world.respond(
-        "*create --*",
+        "*create --*<*-mqctl-reader-*",
         1,
         "",
         "Error from server (Forbidden): pods is forbidden: User \"ci\" cannot create resource \"pods\"",
@@ -258,7 +258,7 @@ fn treats_a_lost_volume_as_empty() {
 #[test]
 fn removes_old_helper_pods_first() {
     let world = waiting();
-    world.write("kill/after", "kubectl*create --*\n");
+    world.write("kill/after", "kubectl*create --*<*-mqctl-reader-*\n");
     assert_eq!(world.run(&RECOVER).code, None);
     assert!(world.path("cluster/pod.prodmq-mqctl-reader-1").is_file());
     let run = world.run(&RECOVER).assert_exit(0);
@@ -357,7 +357,7 @@ fn reads_a_volume_on_the_node_of_its_pod() {
     PODS[1..].iter().for_each(|pod| placed(&world, pod, "machine-b"));
     claimed(&world, "prodmq-2", "ReadWriteMany");
     let run = world.run(&RECOVER).assert_exit(0);
-    let pods: Value = serde_json::from_str(&run.changes()[0].stdin).unwrap();
+    let pods: Value = serde_json::from_str(&run.plan_changes()[0].stdin).unwrap();
     let machines = [0, 1].map(|n| pods["items"][n]["spec"]["nodeName"].clone());
     assert_eq!(machines, [json!("machine-b"), Value::Null], "{run}");
 }

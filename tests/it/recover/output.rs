@@ -51,7 +51,12 @@ fn suggests_no_purge_if_a_volume_is_unread() {
     let world = trap();
     PODS[1..].iter().for_each(|pod| blank(&world, pod));
     world.respond("*exec*prodmq-0*", 1, "", "error: unable to upgrade connection");
-    world.respond("*create --*", 1, "", "Error from server (Forbidden): pods is forbidden");
+    world.respond(
+        "*create --*<*-mqctl-reader-*",
+        1,
+        "",
+        "Error from server (Forbidden): pods is forbidden",
+    );
     let run = world.run(&AUTO).assert_exit(78);
     assert!(run.stderr.contains("no volume that could be read contains data"), "{run}");
     assert!(!run.stderr.contains("--purge"), "{run}");

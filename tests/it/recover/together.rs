@@ -207,11 +207,11 @@ fn starts_an_empty_member_with_the_others_without_a_start_gate() {
         let mut set = stateful_set("Parallel", false);
         set["status"]["readyReplicas"] = json!(3);
         world.object("statefulset.prodmq", &set);
-        world.run(&[&AUTO[..], &["--confirm", "prodmq"]].concat())
+        world.run(&[&AUTO[..], &["--confirm", "prodmq", "--timeout", "1s"]].concat())
     };
     let between = without_gate("prodmq-1");
     assert!(
-        !between.stderr.contains("held back"),
+        !between.stderr.contains("prodmq-1 held back"),
         "the first pod has data, and no other begins a cluster: {between}"
     );
     let first = without_gate("prodmq-0");

@@ -306,6 +306,17 @@ fn offers_the_repair_at_a_terminal() {
     assert_eq!(world.calls().iter().filter(|call| !call.is_read()).count(), 0);
 }
 
+/// The fake API server accepts the repaired record and keeps the old one, as it would look if
+/// another program wrote it back.
+#[test]
+fn fails_if_the_repair_keeps_coming_back() {
+    let world = broken("deployed");
+    world.respond("kubectl * replace * <*sh.helm.release*", 0, "", "");
+
+    let run = world.run(&REPAIR).assert_exit(1);
+    assert!(run.stderr.contains("was not applied"), "{run}");
+}
+
 #[test]
 fn keeps_a_record_that_changes_during_the_repair() {
     let world = broken("deployed");

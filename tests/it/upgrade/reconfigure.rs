@@ -51,6 +51,12 @@ fn changing(prefix: &str) -> World {
     secret["data"]["rabbitmq-erlang-cookie"] = secret["data"]["erlang-cookie"].clone();
     world.object("secret.prodmq-mqctl-credentials", &secret);
 
+    let extra = json!({"kind": "Secret", "metadata": {"name": "extra"}, "data": {"used": ""}});
+    world.object("secret.extra", &extra);
+    for name in ["variables", "prodmq-config"] {
+        world.object(&format!("configmap.{name}"), &objects::named("ConfigMap", name));
+    }
+
     world.write("cluster/manifest", &manifest());
     world.object(
         "next",
@@ -180,6 +186,7 @@ fn restart_of_a_broker_without_a_volume_needs_the_name_of_the_release() {
     let without_claims = |text: String| {
         text.replace(r#""volumeClaimTemplates":[{"metadata":{"name":"data"}}]"#, r#""a":1"#)
     };
+    world.write("cluster/statefulset.prodmq", &without_claims(stateful_set().to_string()));
     world.write("cluster/manifest", &without_claims(manifest()));
     world.object(
         "next",

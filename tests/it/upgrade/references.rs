@@ -221,6 +221,8 @@ fn restart_refuses_if_an_object_has_disappeared() {
     let world = World::installed();
     let mut set = objects::stateful_set(3, &world.digest());
     set["spec"]["template"]["spec"] = ldap_variable();
+    set["spec"]["template"]["spec"]["containers"][0]["volumeMounts"] =
+        json!([{"name": "data", "mountPath": "/var/lib/rabbitmq"}]);
     set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
     world.object("statefulset.prodmq", &set);
 
