@@ -2,7 +2,7 @@
 //! have a way out.
 
 pub(crate) mod blank_volume;
-mod bundle;
+pub(crate) mod bundle;
 mod deprecated;
 mod evidence;
 mod full_volume;

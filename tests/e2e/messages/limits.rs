@@ -13,9 +13,11 @@ use crate::harness::outage::{BOOT, call_of_run, eval};
 use crate::harness::running::becomes;
 use crate::harness::world::{NAME, World};
 
-const MAX_RISE_IN_MIB: u64 = 100;
+/// `benches/move` measures the goal of 100 MiB. This limit only has to tell bounded work from
+/// unbounded work, and leaves room for what the queue itself needs to deliver a large message.
+const MAX_RISE_IN_MIB: u64 = 300;
 
-/// Runs the work, during which the broker's memory must stay below the goal.
+/// Runs the work, during which the broker's memory must stay below the limit.
 fn with_little_memory<T>(world: &World, what: &str, work: impl FnOnce() -> T) -> T {
     const BROKER: &str = "$(dirname $(grep -l ^beam /proc/[0-9]*/comm | head -n 1))";
     let peak_after = |command: &str| -> u64 {

@@ -11,7 +11,7 @@ const SAMPLE: &str = include_str!("../../scenarios/traffic/sample.json");
 const PODS: &str = include_str!("../../scenarios/traffic/pods.json");
 const ALL_PODS: [&str; 2] =
     ["kubectl *get --raw /api/v1/pods", "kubectl *get pods *--all-namespaces"];
-const MAILER: &str = "mailer-d4b98c64d-rlfv5";
+pub const MAILER: &str = "mailer-d4b98c64d-rlfv5";
 const MAILER_ADDRESS: &str = "10.200.2.8";
 
 pub fn misbehaving() -> World {

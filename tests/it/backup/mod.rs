@@ -65,6 +65,25 @@ pub fn restorable() -> World {
     with_manifest("/format", json!(1))
 }
 
+/// Like [`restorable`], with archives that pass the check before a restore.
+pub fn with_sound_archives() -> World {
+    const SHA256_OF_EMPTY_TAR: &str =
+        "5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef";
+
+    let copies = ["prodmq-0", "prodmq-1", "prodmq-2"].map(|pod| {
+        let mut copy = data(pod, 1 << 20);
+        copy["sha256"] = SHA256_OF_EMPTY_TAR.into();
+        copy
+    });
+
+    let world = with_manifest("/copies", json!(copies));
+    for ordinal in 0..3 {
+        let file = format!("work/backups/rabbitmq/prodmq/{ID}/prodmq-{ordinal}.tar");
+        world.write(&file, &"\0".repeat(1024));
+    }
+    world
+}
+
 #[track_caller]
 fn assert_refused(world: &World, args: &[&str], words: &str) {
     let run = world.run(args);

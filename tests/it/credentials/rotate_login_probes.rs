@@ -210,6 +210,7 @@ fn checks_the_actual_probes_of_the_statefulset() {
     let said = |chart: &str, version: &str, set: &Value| {
         let world = runs(chart, version, "");
         world.object("statefulset.prodmq", set);
+        world.object("configmap.prodmq-scripts", &objects::named("ConfigMap", "prodmq-scripts"));
         let run = world.run(&DRY).assert_exit(0).output();
         ["pods restart one by one", "from a file"].map(|words| run.contains(words))
     };

@@ -104,7 +104,7 @@ fn needs_three_processes_and_one_per_pod() {
       < (the probe)
     4. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s
       < (the probe)
-    5. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    5. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     6. reads kubectl TARGET logs --selector 'app.kubernetes.io/instance=prodmq,app.kubernetes.io/name=rabbitmq' --container rabbitmq --prefix --ignore-errors --tail 400
     ");
 }
@@ -290,10 +290,14 @@ fn says_that_findings_are_hidden() {
 #[test]
 fn warnings_fail_only_with_strict() {
     let world = healthy();
+    world.profile("prodmq", &format!("{PROFILE}backup: {{repository: /backups}}\n"));
     let text = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
-    world.write("cluster/statefulset.prodmq", &text.replace("Parallel", "OrderedReady"));
+    let mut set: Value = serde_json::from_str(&text).unwrap();
+    set["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z".into();
+    world.object("statefulset.prodmq", &set);
+
     let run = world.run(&DOCTOR).assert_exit(0);
-    assert!(run.stdout.contains("‼ BOOT-"), "{run}");
+    assert!(run.stdout.contains("‼ BACKUP"), "{run}");
     world.run(&[&DOCTOR[..], &["--detailed-exitcode"]].concat()).assert_exit(2);
     world.run(&[&DOCTOR[..], &["--fail-on", "warning"]].concat()).assert_exit(4);
 }

@@ -200,7 +200,7 @@ fn warns_if_the_load_balancer_does_not_answer() {
     2. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (8 access reviews)
     3. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_credentials:open_users
-    4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     5. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
     6. CHANGES kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name

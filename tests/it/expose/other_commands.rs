@@ -15,7 +15,7 @@ fn removes_the_service_without_a_release() {
     world.run(&["expose", "prodmq", "--yes", "--timeout", "1s"]).assert_exit(0);
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     let run = world.run(&["expose", "prodmq", "--remove", "--yes"]).assert_exit(0);
-    assert_snapshot!(abbreviate(&run), @"
+    assert_snapshot!(abbreviate(&run), @r"
     $ mqctl expose prodmq --remove --yes   [exit 0]
     stdout | no longer exposed. To expose it again: mqctl expose prodmq
     stderr | test/rabbitmq/prodmq: expose: 1 to change, 0 to destroy
@@ -124,12 +124,12 @@ fn delete_keeps_the_service_and_purge_removes_it() {
       install it: mqctl install prodmq
     ");
     let run = world.run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(0);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl delete prodmq --purge --dry-run   [exit 0]
     test / rabbitmq / prodmq     delete release, volumes, Secret, Service prodmq-external
 
-      1  changes   Service prodmq-external          deleted with its address; external clients lose their access
-      2  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
+      1  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
+      2  changes   Service prodmq-external          deleted with its address; external clients lose their access
       3  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
 
     stays         the namespace, the profile with its files; --everything deletes them too

@@ -171,6 +171,11 @@ impl World {
         self.respond(pattern, 0, stdout, "");
     }
 
+    /// Lets a call that the stand-in doesn't know fail the command, but not the test.
+    pub fn allow_unforeseen_calls(&self) {
+        symlink("/dev/null", self.path("unforeseen")).unwrap();
+    }
+
     /// Sets what a function in a broker returns.
     pub fn answer(&self, pattern: &str, result: &Value) {
         self.respond(pattern, 0, &format!("mqctl {result}"), "");

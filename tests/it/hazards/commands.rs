@@ -42,7 +42,10 @@ impl Row {
     }
 
     pub(super) fn world(&self) -> World {
-        (self.world)()
+        // The invariants must also hold for a command that fails halfway.
+        let world = (self.world)();
+        world.allow_unforeseen_calls();
+        world
     }
 
     pub(super) fn run(&self, world: &World, flags: &[&str]) -> Transcript {
@@ -97,15 +100,16 @@ fn with_arguments() -> Vec<Row> {
 
     vec![
         Row::new(Reads, "list"),
-        Row::new(Reads, "export values prodmq"),
+        Row::new(Reads, "export prodmq values"),
         Row::new(Reads, "backup list prodmq").given(backup::restorable),
-        Row::new(Reads, "queues show prodmq orders"),
+        Row::new(Reads, "queues show prodmq emails").given(applications::misbehaving),
         Row::new(Reads, "definitions diff prodmq").given(with_definitions),
         Row::new(Deploys, "install prodmq").given(upgrade::more_memory),
         Row::new(Deploys, "upgrade prodmq").given(upgrade::more_memory),
         Row::new(Deploys, "scale prodmq 2"),
         Row::new(Deploys, "rebuild prodmq"),
-        Row::new(Deploys, "backup restore prodmq 2026-01-01T02-00-00Z").given(backup::restorable),
+        Row::new(Deploys, "backup restore prodmq 2026-01-01T02-00-00Z")
+            .given(backup::with_sound_archives),
         Row::new(Deploys, "migrate prodmq --chart builtin").given(migrate::leaving),
         Row::new(Changes, "start prodmq").given(stopped),
         Row::new(Changes, "delete prodmq"),
@@ -125,9 +129,10 @@ fn with_arguments() -> Vec<Row> {
         Row::new(Changes, "queues purge prodmq orders").given(messages::with_dead_letters),
         Row::new(Changes, "queues move prodmq orders.dead --to orders")
             .given(messages::with_dead_letters),
-        Row::new(Changes, "queues peek prodmq orders.dead").given(messages::with_dead_letters),
-        Row::new(Changes, "clients close prodmq --user shop").given(applications::misbehaving),
-        Row::new(Changes, "ctl prodmq add_vhost shop").without_lease(),
+        Row::new(Reads, "queues peek prodmq orders.dead").given(messages::with_dead_letters),
+        Row::new(Changes, &format!("clients close prodmq --pod {}", applications::MAILER))
+            .given(applications::misbehaving),
+        Row::new(Changes, "ctl prodmq -- add_vhost shop").without_lease(),
         Row::new(Changes, "recover prodmq --evidence-only").given(recover::deadlock),
         Row::new(Changes, "recover prodmq --strategy auto").given(recover::deadlock),
         Row::new(Changes, "recover prodmq --strategy auto").given(recover::trap),

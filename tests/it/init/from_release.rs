@@ -230,7 +230,7 @@ fn creates_a_profile_from_a_stable_release() {
     17. reads kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_status:read
     18. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq
     19. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq-mqctl-credentials
-    20. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    20. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     21. reads kubectl TARGET get statefulsets --output json
     22. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < {

@@ -24,7 +24,7 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     2. reads helm status prodmq --output json HELM_TARGET
     3. reads kubectl TARGET create '--validate=false' --filename - --output json
       < (13 access reviews)
-    4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     5. reads kubectl TARGET get pods,persistentvolumeclaims,secrets --selector 'app.kubernetes.io/instance=prodmq' --output json
     6. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)

@@ -172,9 +172,13 @@ fn reverts_an_image_changed_outside_helm() {
 
 #[test]
 fn reports_another_number_of_brokers() {
-    assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(5))), @"
-    status [exit 0]
+    assert_snapshot!(told(&with_set(|set| set["spec"]["replicas"] = json!(5))), @r"
+    status [exit 1]
       drift         the StatefulSet has 5 brokers, the profile wants 3: mqctl upgrade prodmq
+      problem       `prodmq-0` sees 3 of 5 members: the brokers are not one cluster
+      problem       `prodmq-1` sees 3 of 5 members: the brokers are not one cluster
+      problem       `prodmq-2` sees 3 of 5 members: the brokers are not one cluster
+      next: mqctl doctor prodmq
     json: objects replicas: 3 / 5
     plan [exit 0]
     json: objects replicas: 3 / 5

@@ -60,7 +60,7 @@ fn sorts_lines_of_all_pods_by_time() {
     stdout | ── prodmq-2: startup complete ──
     stdout | prodmq-2 | 2026-01-01 00:00:16+00:00 [info] <0.1.0> Server startup complete; 5 plugins started.
     1. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq-mqctl-credentials
-    2. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    2. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     3. reads kubectl TARGET logs prodmq-0 --container rabbitmq --timestamps
     4. reads kubectl TARGET logs prodmq-1 --container rabbitmq --timestamps
     5. reads kubectl TARGET logs prodmq-2 --container rabbitmq --timestamps
@@ -76,7 +76,7 @@ fn flags_filter_the_lines() {
     $ mqctl logs prodmq --since 10m --tail 5 --previous --broker 1 --level warning   [exit 0]
     stdout | prodmq-1 | 2026-01-01 00:00:13+00:00 [warning] <0.2.0> deprecated feature
     1. reads kubectl TARGET get --ignore-not-found --output json secret/prodmq-mqctl-credentials
-    2. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release) configmap/prodmq-mqctl-evidence configmap/prodmq-hold pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
+    2. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     3. reads kubectl TARGET logs prodmq-1 --container rabbitmq --timestamps --previous '--since=600s' '--tail=5'
     ");
     assert_snapshot!(world.run(&["logs", "prodmq", "--broker", "0", "-o", "json"]).assert_exit(0).output(), @r#"
