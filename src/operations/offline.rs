@@ -78,8 +78,8 @@ impl<'a> Offline<'a> {
         }
 
         for pod in pods.iter().rev() {
-            let stop = Function::StopBroker.without_input().within(Duration::from_secs(600));
-            step = step.run(stop.op(target, pod).stopping(&[pod]));
+            let call = Function::StopBroker.without_input().within(Duration::from_secs(600));
+            step = step.run(call.op(target, pod).stopping(&[pod]));
 
             // The broker has stopped already, so its preStop hook has nothing to wait for.
             if self.fate == PodFate::Deleted {

@@ -76,7 +76,12 @@ fn finds_the_image_that_wrote_the_volumes() {
     assert_eq!(image(|_| ()), None, "a mistyped tag has written nothing");
 
     let bound = Some("4.0.55".to_owned());
-    assert_eq!(image(|state| state.release.as_mut().unwrap().revision = "2".into()), bound);
+    let upgraded = |state: &mut ClusterState| {
+        if let Existence::Present(release) = &mut state.release {
+            release.revision = "2".into();
+        }
+    };
+    assert_eq!(image(upgraded), bound);
     assert_eq!(
         image(|state| state.claims[0].metadata.creation_timestamp = "2025-12-31T23:59:59Z".into()),
         bound,

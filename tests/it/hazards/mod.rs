@@ -108,7 +108,7 @@ impl Cell<'_> {
         let broken = [
             crash(&run),
             self.change_without_lease(&run),
-            self.change_outside_plan(&run, &plan),
+            Self::change_outside_plan(&run, &plan),
             self.other_size(&run, &world),
             self.harm(&run, needs_name),
         ];
@@ -133,7 +133,7 @@ impl Cell<'_> {
     }
 
     /// This also keeps mqctl from touching anything outside the release that the plan doesn't name.
-    fn change_outside_plan(&self, run: &Transcript, plan: &Value) -> Option<String> {
+    fn change_outside_plan(run: &Transcript, plan: &Value) -> Option<String> {
         // Some commands print further plans as they go, and a dry run shows only the first.
         let steps = plan["steps"].as_array()?;
         if run.stderr.matches(" to destroy").count() > 1 {

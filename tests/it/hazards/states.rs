@@ -180,7 +180,7 @@ pub(super) fn operator() -> Hazard {
             for (file, _) in world.files_below(folder) {
                 if file.contains("/statefulset.") {
                     change_file(world, &file, |set| {
-                        set["metadata"]["name"] = "prodmq-server".into()
+                        set["metadata"]["name"] = "prodmq-server".into();
                     });
                 }
             }

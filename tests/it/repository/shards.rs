@@ -29,7 +29,7 @@ fn every_job_is_in_exactly_one_shard() {
     for count in 1..=50 {
         let mut all = numbers(count).concat();
         all.sort_unstable();
-        assert_eq!(all, Vec::from_iter(0..40), "{count} shards");
+        assert_eq!(all, (0..40).collect::<Vec<_>>(), "{count} shards");
     }
 }
 

@@ -29,12 +29,12 @@ fn adding(fields: &Value, objects: &[Value]) -> World {
     world
 }
 
-fn sidecar(field: &str, value: Value) -> Value {
+fn sidecar(field: &str, value: &Value) -> Value {
     json!({"containers": [{"name": "agent", field: [value]}]})
 }
 
 fn variable(source: &str, name: &str, key: &str) -> Value {
-    sidecar("env", json!({"name": "TOKEN", "valueFrom": {source: {"name": name, "key": key}}}))
+    sidecar("env", &json!({"name": "TOKEN", "valueFrom": {source: {"name": name, "key": key}}}))
 }
 
 fn ldap_variable() -> Value {
@@ -43,7 +43,7 @@ fn ldap_variable() -> Value {
 
 fn mounted(mut volume: Value) -> Value {
     volume["name"] = "extra".into();
-    let mut pod = sidecar("volumeMounts", json!({"name": "extra", "mountPath": "/extra"}));
+    let mut pod = sidecar("volumeMounts", &json!({"name": "extra", "mountPath": "/extra"}));
     pod["volumes"] = json!([volume]);
     pod
 }
@@ -93,7 +93,7 @@ fn follows_each_kind_of_reference() {
         (variable("configMapKeyRef", "prodmq-config", "other"), "has no key `other`"),
         (variable("secretKeyRef", "prodmq-mqctl-credentials", "pasword"), "has no key `pasword`"),
         (
-            sidecar("envFrom", json!({"configMapRef": {"name": "gone"}})),
+            sidecar("envFrom", &json!({"configMapRef": {"name": "gone"}})),
             "`envFrom` of container `agent`",
         ),
         (
@@ -145,7 +145,7 @@ fn accepts_what_kubernetes_would_start() {
     synced["containers"][0]["env"] = ldap_variable()["containers"][0]["env"].take();
 
     let cases = [
-        (sidecar("envFrom", json!({"secretRef": optional})), vec![]),
+        (sidecar("envFrom", &json!({"secretRef": optional})), vec![]),
         (mounted(json!({"configMap": optional})), vec![]),
         (json!({"volumes": [{"name": "unused", "secret": {"secretName": "gone"}}]}), vec![]),
         (
