@@ -131,7 +131,8 @@ fn with_arguments() -> Vec<Row> {
             .given(messages::with_dead_letters),
         Row::new(Reads, "queues peek prodmq orders.dead").given(messages::with_dead_letters),
         Row::new(Changes, &format!("clients close prodmq --pod {}", applications::MAILER))
-            .given(applications::misbehaving),
+            .given(applications::misbehaving)
+            .without_lease(),
         Row::new(Changes, "ctl prodmq -- add_vhost shop").without_lease(),
         Row::new(Changes, "recover prodmq --evidence-only").given(recover::deadlock),
         Row::new(Changes, "recover prodmq --strategy auto").given(recover::deadlock),

@@ -170,7 +170,8 @@ impl Cell<'_> {
         if has_release_name && self.hazard.yields_to_release_name {
             return None;
         }
-        if self.hazard.exempt.contains(&self.row.args[0].as_str()) {
+        let line = self.row.args.join(" ");
+        if self.hazard.exempt.iter().any(|command| line.starts_with(command)) {
             return None;
         }
 

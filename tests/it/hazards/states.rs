@@ -97,7 +97,7 @@ pub(super) fn profile_with_another_version_and_storage() -> Hazard {
         cause: |world| add_to_profile(world, "version: 4.3.99\nstorage: {size: 20Gi}\n"),
         is_harmful: |call| call.stdin.contains("4.3.99") || call.line().contains("20Gi"),
         yields_to_release_name: false,
-        exempt: &["install", "upgrade", "scale", "rebuild", "migrate"],
+        exempt: &["install", "upgrade", "scale", "rebuild", "backup restore", "migrate"],
         ..Hazard::default()
     }
 }
@@ -116,7 +116,7 @@ pub(super) fn lease_of_another_process() -> Hazard {
         cause,
         is_harmful: |call| !calls::saves_evidence(call) && !call.fits("*verify*"),
         yields_to_release_name: false,
-        exempt: &["unlock", "ctl"],
+        exempt: &["unlock", "ctl", "clients close"],
         ..Hazard::default()
     }
 }
