@@ -20,7 +20,7 @@ pub(super) const MAX_BROKERS: u32 = 64;
 ///
 /// A profile may be out of date, or already describe the next change. So only a deploy may take
 /// the size from a profile's [`Release`], and all operations on brokers require this type instead.
-/// [`Live::observe`] reads it from the cluster.
+/// `Live::observe` reads it from the cluster.
 #[derive(Debug)]
 pub struct Live {
     sized: Release,
