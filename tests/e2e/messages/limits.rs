@@ -45,6 +45,9 @@ fn with_header(value: AMQPValue) -> lapin::BasicProperties {
 /// The average size hides the large bodies, and most versions don't count the headers at all.
 pub(super) fn mixed_sizes(world: &mut World) {
     const COUNT: u32 = 20 + 1000 + 10_000;
+
+    // This is the default. With half of it, an idle broker is about 100 MiB below its alarm.
+    world.set_field("/resources/limits/memory", json!("1Gi"));
     world.install();
     let client = Client::of(world, 0);
     let [classic, quorum] =
