@@ -2,6 +2,13 @@
 # Moves all files of one broker into a new folder on the same volume, so that it starts without data.
 # mqctl defines `base`, the folder of the brokers' folders, and `pod` before this script.
 set -eu
+
+# No broker has ever started on a blank volume, so the folder is missing and there is nothing to move.
+# But if the broker's files are somewhere else, `base` is wrong, and `cd` must fail.
+if [ ! -d "$base" ]; then
+  elsewhere=$(find "$(dirname "$base")" -name lost+found -prune -o -name "*@$pod*" -print)
+  [ -n "$elsewhere" ] || exit 0
+fi
 cd "$base"
 
 number=1

@@ -47,7 +47,7 @@ pub(super) fn mixed_sizes(world: &mut World) {
     const COUNT: u32 = 20 + 1000 + 10_000;
 
     // This is the default. With half of it, an idle broker is about 100 MiB below its alarm.
-    world.set_field("/resources/limits/memory", json!("1Gi"));
+    world.set_field("/values/resources/limits/memory", json!("1Gi"));
     world.install();
     let client = Client::of(world, 0);
     let [classic, quorum] =
