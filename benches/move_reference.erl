@@ -5,9 +5,9 @@
 
 
 run(Type, Count) ->
-    [First, Second, _Third] =
+    [First, Second | _] =
         [ element(2, rabbit_amqqueue:declare(Name, true, false, [{<<"x-queue-type">>, longstr, Type}], none, <<"bench">>))
-          || Number <- "123", Name <- [rabbit_misc:r(<<"/">>, queue, <<Type/binary, Number>>)] ],
+          || Number <- "1234", Name <- [rabbit_misc:r(<<"/">>, queue, <<Type/binary, Number>>)] ],
     AwaitFull = fun Await(Queue) ->
                         timer:sleep(50),
                         element(2, rabbit_amqqueue:stat(Queue)) >= Count orelse Await(Queue)

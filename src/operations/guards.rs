@@ -1,5 +1,6 @@
 //! The checks that keep the data when pods go away, and make sure that new ones can start.
 
+use std::fmt;
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -9,14 +10,16 @@ use crate::context::Context;
 use crate::engine::{Guard, Impact, Loss, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::kube::objects;
+use crate::kube::objects::pod::Volume;
+use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
 use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::release::lint::{self, LintWarning};
 use crate::release::live::Live;
 use crate::release::references::{self, Planned};
 use crate::release::refusals::refusal;
-use crate::text::Text;
+use crate::text::{Text, mqctl};
 
 /// The fields of a StatefulSet's `persistentVolumeClaimRetentionPolicy`.
 pub(super) const WHEN_SCALED: &str = "whenScaled";
@@ -56,6 +59,64 @@ pub(super) fn require_lasting_data(live: &Live, action: &str) -> Result<(), Fail
 
     let message = format!("`{}` {reason}, and {action} deletes them", live.target().release);
     Err(refusal(code, &message).hint(fix))
+}
+
+/// Refuses a pod template with which the brokers would no longer find their data, and would start
+/// empty.
+pub(super) fn require_same_data(live: &Live, next: &StatefulSetSpec) -> Result<(), Failure> {
+    let current = live.manifest().and_then(|set| objects::read::<StatefulSet>(&set).ok());
+    let before = current.and_then(|set| DataLocation::of(live, &set.spec));
+    let (Some(before), Some(after)) = (before, DataLocation::of(live, next)) else { return Ok(()) };
+    if before == after || before == DataLocation::Pod {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the brokers of `{}` would start empty: their data is in {before}, but this change makes \
+         them use {after}",
+        live.target().release
+    );
+    let backup = mqctl!["backup", "create", live.release().profile.name];
+    Err(refusal(ErrorCode::Volumes, &message)
+        .hint("take that change out of the profile")
+        .hint(backup.comment("or move the data with a backup and a restore")))
+}
+
+/// Where a pod template keeps the data folder.
+#[derive(PartialEq, Eq)]
+enum DataLocation {
+    Pod,
+    Volume { name: String, sub_path: String },
+}
+
+impl DataLocation {
+    /// Returns `None` if nothing is mounted at or above the data folder.
+    fn of(live: &Live, set: &StatefulSetSpec) -> Option<Self> {
+        let pod = &set.template.spec;
+        let mounts = pod.container(&live.names().container)?.volume_mounts.iter();
+        let mount = mounts
+            .filter(|mount| mount.contains(&live.names().data_dir))
+            .max_by_key(|mount| mount.path().len())?;
+
+        // A claim template takes precedence over a volume of the same name.
+        let volume = pod.volume(mount).filter(|_| !set.claim_names().contains(&&*mount.name));
+        if volume.is_some_and(Volume::is_temporary) {
+            return Some(Self::Pod);
+        }
+
+        let name = volume.and_then(Volume::claim).unwrap_or(&mount.name).to_owned();
+        Some(Self::Volume { name, sub_path: mount.sub_path.clone().unwrap_or_default() })
+    }
+}
+
+impl fmt::Display for DataLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Pod => f.write_str("a volume that is deleted with its pod"),
+            Self::Volume { name, sub_path } if sub_path.is_empty() => write!(f, "volume `{name}`"),
+            Self::Volume { name, sub_path } => write!(f, "folder `{sub_path}` of volume `{name}`"),
+        }
+    }
 }
 
 /// Makes a step that deletes pods destructive if the brokers would come back without their data.

@@ -43,7 +43,7 @@ fn run_uninstall(live: &Live, mut step: Step) -> Step {
 /// changed.
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 pub(crate) fn roll_back(live: &Live, step: Step) -> Step {
-    roll::by_controller(live, step.run(helm::rollback(live.target())))
+    roll::by_controller(live, step.run(helm::rollback(live.target()).stopping(&live.names().pods)))
 }
 
 /// Plans to delete everything except for the Secrets and the Service that mqctl keeps outside the

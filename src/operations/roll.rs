@@ -7,6 +7,7 @@ use super::kubectl::{self, Grace};
 use super::majorities::{self, MajorityGuard, SmallQueues};
 use crate::engine::{Condition, Step};
 use crate::error::Failure;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::release::live::Live;
 use crate::release::state::PodState;
 
@@ -81,6 +82,21 @@ impl<'a> Roll<'a> {
 /// release name if their data doesn't survive that.
 pub(crate) fn by_controller(live: &Live, step: Step) -> Step {
     guards::announce_lost_data(live, step)
+}
+
+/// Like [`by_controller`], for a step that rolls out this StatefulSet.
+///
+/// # Errors
+/// The new pods wouldn't find the data of the old ones: exit 78.
+pub(crate) fn to_template(
+    live: &Live,
+    step: Step,
+    next: Option<&StatefulSetSpec>,
+) -> Result<Step, Failure> {
+    if let Some(next) = next {
+        guards::require_same_data(live, next)?;
+    }
+    Ok(by_controller(live, step))
 }
 
 /// Adds the deletion of pods whose brokers are stuck or are given up, and waits until they are

@@ -25,6 +25,7 @@ use crate::profile::helm::{expected_digest, overrides};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
 use crate::release::drift;
+use crate::release::references::rendered_set;
 use crate::release::state::BrokerSet;
 use crate::system::units;
 use crate::text::{Style, Text, mqctl, text};
@@ -307,13 +308,16 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
 
     // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set,
     // unless both numbers are equal.
-    if change.changes_replicas() && !distribution::needs_shutdown(change) {
+    let keeps_set =
+        !distribution::needs_shutdown(change) && !recreate_statefulset::recreates(change);
+    if change.changes_replicas() && keeps_set {
         step = start::resize(change.state, step, profile.replicas)?;
     }
 
     // Without a preview, mqctl can't rule out that the pod template changes.
     if change.restarts() || (change.preview().is_none() && is_upgrade) {
-        step = roll::by_controller(change.state, step);
+        let next = change.preview().and_then(|it| rendered_set(change.release, &it.rendered));
+        step = roll::to_template(change.state, step, next.as_ref())?;
     }
 
     let stdin = profile.values_for_stdin(values);

@@ -48,7 +48,7 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
         refuse(version_check::refused(change))?;
     }
     refuse(fewer_brokers_without_chart(change))?;
-    refuse(fewer_brokers_than_deleted(change))
+    refuse(fewer_brokers_without_stateful_set(change))
 }
 
 /// Runs `check_local`, and then the checks that need the preview of the next revision and the
@@ -62,7 +62,9 @@ pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(version_check::refused(change))?;
     refuse(fatal_forecast(change))?;
     refuse(recreate_statefulset::refused(change))?;
-    if !recreate_statefulset::recreates(change) {
+    if recreate_statefulset::recreates(change) {
+        refuse(fewer_brokers_while_recreating(change))?;
+    } else {
         refuse(back_to_ordered(change))?;
     }
 
@@ -298,14 +300,39 @@ fn fewer_brokers_while_stopped(change: &ReleaseChange<'_>) -> Option<Failure> {
     fewer_brokers_than(before, &change.release.profile)
 }
 
-/// Refuses to start only some brokers of a deleted release on its volumes. They would wait for the
-/// others for ever.
-fn fewer_brokers_than_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
-    let state = change.state;
+/// Refuses to create a StatefulSet for only some of the brokers. On the volumes of a deleted
+/// release, they would wait for the others forever. If the pods still run, Kubernetes would delete
+/// the others without a handover.
+fn fewer_brokers_without_stateful_set(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let ReleaseChange { release, state, .. } = *change;
     if state.stateful_set.is_some() || state.claims.is_empty() {
         return None;
     }
-    fewer_brokers_than(state.secret_annotations.deleted_brokers?, &change.release.profile)
+    if state.pods.is_empty() && state.manifest().is_none() {
+        return fewer_brokers_than(state.secret_annotations.deleted_brokers?, &release.profile);
+    }
+
+    let before = state.size();
+    (before > release.profile.replicas).then(|| {
+        let message = format!(
+            "`{}` has {before} brokers, and none can leave while the StatefulSet is missing",
+            release.name()
+        );
+        scale_afterwards(&message, before)
+    })
+}
+
+/// The saved copy of the StatefulSet would still have the brokers that have left.
+fn fewer_brokers_while_recreating(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let before = change.state.stateful_set.as_ref()?.replicas;
+    let message = "this change recreates the StatefulSet, so it can't also remove brokers";
+    change.removes_brokers().then(|| scale_afterwards(message, before))
+}
+
+fn scale_afterwards(message: &str, brokers: u32) -> Failure {
+    let hint = Text::setting(format!("replicas: {brokers}"))
+        .comment("in the profile; lower the number afterwards");
+    refusal(ErrorCode::FewerNodes, message).hint(hint)
 }
 
 fn fewer_brokers_than(before: u32, profile: &Profile) -> Option<Failure> {

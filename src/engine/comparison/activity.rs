@@ -99,10 +99,15 @@ impl Activity {
         has_restarted && self.first.values().any(|first| deliveries_from(first, queue) > 0)
     }
 
+    /// The deliveries from all queues, including those that have been deleted since.
+    pub(super) fn deliveries(&self) -> u64 {
+        self.growth(|sample| sample.delivered)
+    }
+
     /// The deliveries for which RabbitMQ does not record the queue, such as those over AMQP 1.0.
     pub(super) fn anonymous_deliveries(&self) -> u64 {
         let attributed = self.growth(|sample| sum(sample.deliveries.0.values().copied()));
-        self.growth(|sample| sample.delivered).saturating_sub(attributed)
+        self.deliveries().saturating_sub(attributed)
     }
 
     /// The messages that have expired in all queues of this kind.

@@ -96,7 +96,10 @@ impl Differences<'_> {
             is_storage_intact && self.activity.deletions_by_clients() >= gone.len() as u64;
         gone.sort_by_key(|(_, old)| Reverse(old.messages));
         for (name, old) in gone {
-            if may_be_clients && (old.messages == Some(0) || self.is_consumed(name, old)) {
+            let backlog = old.messages.unwrap_or(0);
+            let is_drained =
+                self.is_consumed(name, old) && self.activity.deliveries() >= backlog.div_ceil(2);
+            if may_be_clients && (old.messages == Some(0) || is_drained) {
                 comparison.doubt(Doubt::DeletedByClient, name);
             } else {
                 let queue = name.clone();

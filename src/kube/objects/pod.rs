@@ -85,9 +85,9 @@ impl Volume {
     }
 
     /// Returns whether the content is lost with the pod. A volume without a source is an
-    /// `emptyDir`.
+    /// `emptyDir`. An `ephemeral` one has a claim, but Kubernetes deletes that with the pod.
     pub fn is_temporary(&self) -> bool {
-        self.other.keys().all(|kind| kind == "emptyDir" || kind == "downwardAPI")
+        self.other.keys().all(|kind| ["emptyDir", "downwardAPI", "ephemeral"].contains(&&**kind))
     }
 }
 

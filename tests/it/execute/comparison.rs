@@ -147,6 +147,17 @@ fn traffic_in_other_queues_excuses_no_loss() {
 }
 
 #[test]
+fn a_consumer_does_not_excuse_a_backlog_that_was_never_delivered() {
+    let before = quiet(&[with(queue("orders", 0), &json!({"counts": [[1_000_000, 1]]}))]);
+    let traffic = |delivered: u64| {
+        after_boot(&[], &json!({"openConnections": 1, "deletedQueues": 1, "delivered": delivered}))
+    };
+
+    assert_eq!(comparison(&changing(&before, &traffic(20)), 3)["missing"][0]["name"], "orders");
+    comparison(&changing(&before, &traffic(1_000_000)), 0);
+}
+
+#[test]
 fn ordinary_traffic_is_no_loss() {
     let before = quiet(&[
         with(queue("consumed", 0), &json!({"counts": [[50, 1]]})),

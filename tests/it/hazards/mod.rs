@@ -28,6 +28,7 @@ columns![
     volumes_deleted_on_scale_down,
     volumes_deleted_on_uninstall,
     no_volumes,
+    ephemeral_volumes,
     changing_node_names,
     profile_with_fewer_brokers,
     profile_with_more_brokers,

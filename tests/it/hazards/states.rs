@@ -66,6 +66,17 @@ pub(super) fn no_volumes() -> Hazard {
     Hazard { cause, is_harmful: replaces_pods, exempt: &["start", "migrate"], ..Hazard::default() }
 }
 
+pub(super) fn ephemeral_volumes() -> Hazard {
+    let cause = |world: &World| {
+        (no_volumes().cause)(world);
+        change(world, SET, |set| {
+            let volume = json!({"name": "data", "ephemeral": {"volumeClaimTemplate": {}}});
+            set["spec"]["template"]["spec"]["volumes"] = json!([volume]);
+        });
+    };
+    Hazard { cause, ..no_volumes() }
+}
+
 pub(super) fn changing_node_names() -> Hazard {
     let cause = |world: &World| {
         change_broker(world, |broker| {

@@ -318,3 +318,17 @@ fn estimates_restarts_from_previous_startup_times() {
     let run = world.run(&["plan", "prodmq"]).assert_exit(0);
     assert!(run.stdout.contains("about 4m45s"), "85 s and a stop each: {run}");
 }
+
+#[test]
+fn refuses_a_template_that_hides_the_data() {
+    let mount = "{name: data, mountPath: /var/lib/rabbitmq}";
+    let world = changed(&DEPLOYED.replace(mount, &mount.replace('}', ", subPath: new}")));
+    let deployed: Value = serde_yaml::from_str(DEPLOYED.rsplit("---").next().unwrap()).unwrap();
+    let mut set = objects::stateful_set(3, "");
+    set["spec"] = deployed["spec"].clone();
+    world.object("statefulset.prodmq", &set);
+
+    let run = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
+    assert!(run.stderr.contains("folder `new` of volume `data`"), "{run}");
+}

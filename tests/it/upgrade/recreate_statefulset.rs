@@ -61,6 +61,27 @@ fn suggests_recreating_the_statefulset() {
 }
 
 #[test]
+fn no_broker_is_removed_while_the_statefulset_is_missing() {
+    let world = larger();
+    world.run_killed("kill/after", "kubectl * delete statefulset *", &RECREATE);
+    world.profile("prodmq", &format!("{PROFILE}replicas: 1\nstorage: {{size: 16Gi}}\n"));
+
+    let error = refused(&world.run(&RECREATE));
+    assert!(error.contains("hint: replicas: 3"), "{error}");
+}
+
+#[test]
+fn adds_brokers_without_scaling_the_deleted_statefulset() {
+    let world = larger();
+    let mut set = objects::stateful_set(3, "");
+    set["spec"]["replicas"] = 1.into();
+    world.object("statefulset.prodmq", &set);
+
+    let plan = world.run(&["upgrade", "prodmq", "--dry-run", "-o", "json"]).assert_exit(0).stdout;
+    assert!(plan.contains("--cascade=orphan") && !plan.contains("scale statefulset"), "{plan}");
+}
+
+#[test]
 fn larger_volumes_need_no_flag() {
     let plan = larger().run(&["plan", "prodmq"]).assert_exit(0).stdout;
     assert!(plan.contains("enlarge 3 volumes"), "{plan}");

@@ -104,7 +104,7 @@ fn warn_of_old_password(plan: &mut Plan, copy: &PasswordCopy, release: &Release)
 fn render_again(live: &Live, upgrade: Op) -> Step {
     let detail = "the chart's objects get the new password; the chart may restart the pods";
     roll::by_controller(live, Step::changes("helm upgrade", detail))
-        .run(upgrade)
+        .run(upgrade.stopping(&live.names().pods))
         .wait(Condition::AllReady)
         .done("the chart's objects have the new password")
 }
