@@ -15,7 +15,7 @@ use crate::error::exit_code::ExitCode;
 pub mod app;
 pub mod chart;
 pub mod commands;
-mod context;
+pub mod context;
 pub mod engine;
 pub mod error;
 pub mod helm;

@@ -10,16 +10,17 @@ use crate::commands::credentials::CredentialsCommand;
 use crate::commands::deploy::{install, plan, scale, upgrade};
 use crate::commands::doctor::bundle;
 use crate::commands::export::chart;
-use crate::commands::lifecycle::{delete, restart, start, stop, unlock};
+use crate::commands::lifecycle::{delete, restart, start, stop};
 use crate::commands::recover::force_boot;
 use crate::commands::{
-    backup, check, clients, connect, credentials, ctl, definitions, doctor, explain, export,
-    expose, init, inspect, list, logs, migrate, profile, queues, rebuild, recover, status, version,
+    abandon, backup, check, clients, connect, credentials, ctl, definitions, doctor, explain,
+    export, expose, history, init, inspect, list, logs, migrate, profile, queues, rebuild, recover,
+    status, version,
 };
 use crate::context::Context;
 use crate::context::globals::Globals;
+use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
-use crate::kube::operation_record::OperationKind;
 use crate::text::command_name;
 
 pub use parse::parse;
@@ -92,7 +93,8 @@ pub enum Command {
     Delete(delete::DeleteArgs),
     Expose(expose::ExposeArgs),
     Migrate(migrate::MigrateArgs),
-    Unlock(unlock::UnlockArgs),
+    Abandon(abandon::AbandonArgs),
+    History(history::HistoryArgs),
     Logs(logs::LogsArgs),
     Ctl(ctl::CtlArgs),
     Recover(recover::RecoverArgs),
@@ -133,7 +135,8 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Delete(args) => delete::run(args, context),
         Command::Expose(args) => expose::run(args, context),
         Command::Migrate(args) => migrate::run(args, context),
-        Command::Unlock(args) => unlock::run(args, context),
+        Command::Abandon(args) => abandon::run(args, context),
+        Command::History(args) => history::run(args, context),
         Command::Logs(args) => logs::run(args, context),
         Command::Ctl(args) => ctl::run(args, context),
         Command::Recover(args) => recover::run(args, context),
@@ -173,13 +176,11 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
         Command::Delete(args) if args.purge => OperationKind::Purge,
         Command::Migrate(args) if !args.retire => OperationKind::Migrate,
         Command::Delete(_) | Command::Migrate(_) => OperationKind::Delete,
-        Command::Rebuild(args) if !args.abandon => OperationKind::Rebuild,
+        Command::Rebuild(_) => OperationKind::Rebuild,
         Command::Recover(_) | Command::ForceBoot(_) => OperationKind::Recover,
         Command::Credentials(credentials::CredentialsArgs {
             command: CredentialsCommand::Rotate(args),
-        }) if !args.certificate && !args.abandon && args.user.is_none() => {
-            OperationKind::rotation_of(args.secret())
-        }
+        }) if !args.certificate && args.user.is_none() => OperationKind::rotation_of(args.secret()),
         _ => return None,
     })
 }
@@ -216,6 +217,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
             ("list", "List all RabbitMQ releases"),
             ("status", "Show whether the brokers serve clients"),
             ("logs", "Show the logs of all brokers"),
+            ("history", "Show who changed the release, and how"),
             ("queues", "List queues, and show, move or delete their messages"),
             ("clients", "List the connected applications, or disconnect one"),
         ],
@@ -228,7 +230,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
             ("backup", "Back up and restore the brokers with their messages"),
             ("force-boot", "Start a broker without waiting for its peers"),
             ("rebuild", "Start again with empty volumes and the same definitions"),
-            ("unlock", "Clear what an interrupted command has left"),
+            ("abandon", "Give up an interrupted command"),
             ("bundle", "Save the evidence in a file for others"),
             ("explain", "Explain an error code, or search for a word"),
         ],

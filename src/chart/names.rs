@@ -27,6 +27,8 @@ pub struct ResourceNames {
     pub retired: String,
     /// mqctl's own ConfigMap with the saved evidence of an outage.
     pub evidence: String,
+    /// mqctl's own ConfigMap with the operation in progress and the history.
+    pub journal: String,
     /// The ConfigMap that lists the pods that the start gate holds back.
     pub start_gate: String,
     /// The helper pods that read the volumes of stopped brokers, one for each broker.

@@ -1,6 +1,7 @@
 //! One folder for each feature, with its arguments, its reads, its pure planner, its tasks and its
 //! page.
 
+pub(crate) mod abandon;
 pub(crate) mod backup;
 mod bindings;
 pub(crate) mod check;
@@ -14,6 +15,7 @@ pub mod doctor;
 pub(crate) mod explain;
 pub(crate) mod export;
 pub mod expose;
+pub(crate) mod history;
 pub mod init;
 pub(crate) mod inspect;
 pub mod lifecycle;

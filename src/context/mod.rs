@@ -10,10 +10,10 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::chart::settings::ProfileKeys;
+use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubeconfig::{self, Kubeconfig};
-use crate::kube::operation_record::OperationKind;
 use crate::kube::target::{Origin, Target};
 use crate::profile::known_cluster::KnownCluster;
 use crate::system::clock;
@@ -26,6 +26,7 @@ use globals::{Color, Globals};
 
 pub(crate) mod globals;
 mod load;
+pub mod operation;
 mod target;
 
 /// Everything that a command needs besides its own arguments.

@@ -3,6 +3,7 @@
 use anyhow::Result;
 
 use super::Plan;
+use super::journal::Journals;
 use super::lease::ReleaseLease;
 use super::report::ExecutionReport;
 use crate::context::Context;
@@ -22,6 +23,7 @@ pub(crate) struct Execution<'a> {
     pub(crate) secrets: &'a mut SecretStore,
     pub(crate) progress: &'a Progress,
     pub(crate) lock: &'a ReleaseLease<'a>,
+    pub(crate) journals: Journals<'a>,
     pub(crate) report: ExecutionReport,
     /// Replaces the completion message of the current step if the step could not do everything that
     /// was planned.

@@ -5,10 +5,10 @@ use std::mem::take;
 use std::time::Duration;
 
 use crate::chart::ResourceNames;
+use crate::context::operation::OperationKind;
 use crate::helm::manifest_diff::ObjectChange;
 use crate::kube::gitops::GitSync;
 use crate::kube::op::Op;
-use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::release::state::{ClusterState, PodState};
@@ -33,6 +33,7 @@ mod gitops;
 mod guard;
 pub(crate) mod health;
 mod hooks;
+pub(crate) mod journal;
 pub(crate) mod lease;
 mod local;
 pub(crate) mod lost_messages;
@@ -76,7 +77,7 @@ pub struct Plan {
     pub protected: bool,
     /// The Lease that locks the release. `None` if the plan needs no lock.
     pub lease: Option<LeaseRequest>,
-    /// The operation for the record, if the plan is not the main one of its command.
+    /// The operation for the journal, if the plan is not the main one of its command.
     pub operation: Option<OperationKind>,
     /// The pods whose broker container was running when the plan was made.
     pub running_pods: Vec<(String, PodState)>,
@@ -120,7 +121,7 @@ impl Plan {
             next_steps: Vec::new(),
             timeout: profile.timeouts.boot,
             protected: profile.protected || state.secret_annotations.is_protected,
-            lease: Some(LeaseRequest::on(profile, state)),
+            lease: Some(LeaseRequest::on(release, state)),
             operation: None,
             running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
         };
@@ -139,10 +140,11 @@ impl Plan {
         }
     }
 
-    /// Keeps the plan from warning of the unfinished operation that it abandons.
+    /// Makes the plan end the unfinished operation, instead of warning of it.
     pub(crate) fn abandoning(mut self) -> Self {
         if let Some(request) = &mut self.lease {
             request.unfinished = None;
+            request.abandons = true;
         }
         self
     }

@@ -2,6 +2,7 @@
 
 use super::lost_messages::LostMessages;
 use crate::release::drift::{self, Difference};
+use crate::release::journal::Change;
 use crate::release::lint::{self, LintWarning};
 use crate::ui::page::Page;
 
@@ -11,6 +12,8 @@ pub struct PlanNotes {
     /// What changes in a running release and what that costs, in one sentence.
     pub summary: Option<String>,
     pub overview: Option<Overview>,
+    /// For the history: how the profile differs from the one that was applied last.
+    pub profile_changes: Vec<Change>,
     /// Pairs of a label and a text: the reason, the costs, the effect on clients, and how to go
     /// back.
     pub explanations: Vec<(&'static str, String)>,

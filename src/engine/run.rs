@@ -47,7 +47,7 @@ fn file_to_write(action: &Action) -> Option<(&Path, &'static str)> {
 
 /// Runs the steps in order until one fails. The steps after it are reported as not reached.
 #[expect(clippy::disallowed_methods, reason = "door: the report says how long each step took")]
-pub(crate) fn execute(mut run: Execution<'_>) -> ExecutionReport {
+pub(crate) fn execute(run: &mut Execution<'_>) -> ExecutionReport {
     for step in &run.plan.steps {
         if run.report.failed.is_some() {
             run.report.not_reached.push(step.title.clone());
@@ -55,7 +55,7 @@ pub(crate) fn execute(mut run: Execution<'_>) -> ExecutionReport {
         }
 
         let begun = Instant::now();
-        if let Err(error) = run_step(&mut run, step) {
+        if let Err(error) = run_step(run, step) {
             run.report.failed = Some((step.title.clone(), error));
             continue;
         }
@@ -65,11 +65,18 @@ pub(crate) fn execute(mut run: Execution<'_>) -> ExecutionReport {
         run.progress.finish_step(&title, seconds);
         run.report.done.push(CompletedStep { title, seconds: (seconds * 10.0).round() / 10.0 });
     }
-    run.report
+    std::mem::take(&mut run.report)
 }
 
 fn run_step(run: &mut Execution<'_>, step: &Step) -> Result<()> {
     run.progress.start_step(&step.title);
+
+    // In a new namespace, the first step creates the Lease along with the Secret.
+    let lock = run.lock;
+    if lock.is_held() {
+        run.journals.begin(&|| lock.confirm())?;
+    }
+
     for action in &step.actions {
         run.context.stop_if_interrupted()?;
         run.lock.require_held(run)?;

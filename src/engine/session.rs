@@ -7,13 +7,13 @@ use anyhow::Result;
 use super::comparison::NotedData;
 use super::consent::{Consent, require_consent};
 use super::execution::Execution;
+use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, Finding};
 use super::{Impact, Plan, dead_letters, guard, hooks, outdated, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
-use crate::kube::operation_record::OperationKind;
 use crate::system::secret::SecretStore;
 use crate::text::command_name;
 use crate::ui::output;
@@ -42,7 +42,9 @@ impl Context {
         if self.globals.dry_run || plan.steps.is_empty() {
             self.print_plan(plan);
             if !self.globals.dry_run {
-                lease::remove_abandoned(self, plan, self.operation.as_ref());
+                Journals::new(self, plan, self.operation.as_ref(), secrets)
+                    .end(&ExecutionReport::default(), &|| Ok(()));
+                lease::remove_abandoned(self, plan);
             }
             return Ok(ExitCode::Success);
         }
@@ -56,7 +58,8 @@ impl Context {
             outdated::require_same_effects(self, plan, &completed)?;
         }
 
-        let report = self.execute(plan, secrets, self.operation.as_ref())?;
+        let journals = Journals::new(self, plan, self.operation.as_ref(), secrets);
+        let report = self.execute(plan, secrets, journals)?;
         Ok(self.print_report(plan, report))
     }
 
@@ -81,7 +84,13 @@ impl Context {
         }
         require_consent(self, plan)?;
 
-        let report = self.execute(plan, secrets, None)?;
+        let journals = Journals::new(self, plan, None, secrets);
+        let report = self.execute(plan, secrets, journals)?;
+        report
+            .findings
+            .iter()
+            .filter_map(|finding| finding.result())
+            .for_each(output::print_status);
         Ok(self.print_problems(plan, report))
     }
 
@@ -93,7 +102,9 @@ impl Context {
         // The pod of a broker that has just stopped may lose its readiness right now.
         let outcome = outdated::plan_again_if_outdated(|| {
             let plan = plan()?;
-            let report = self.execute(&plan, &mut SecretStore::default(), None)?;
+            let secrets = &mut SecretStore::default();
+            let journals = Journals::new(self, &plan, None, secrets);
+            let report = self.execute(&plan, secrets, journals)?;
             Ok(self.print_problems(&plan, report))
         });
         outcome.unwrap_or_else(|error| output::print_error(&error)) == ExitCode::Success
@@ -121,7 +132,7 @@ impl Context {
             Ok(_) => {}
         }
 
-        let mut report = self.execute(plan, &mut SecretStore::default(), None)?;
+        let mut report = self.execute(plan, &mut SecretStore::default(), Journals::default())?;
         self.stop_if_interrupted()?;
         match report.failed.take() {
             Some((_, error)) => Err(error),
@@ -170,12 +181,11 @@ impl Context {
             || self.globals.confirm.is_some()
     }
 
-    /// `operation` is `None` for a plan that only prepares the operation of the command.
     fn execute(
         &self,
         plan: &Plan,
         secrets: &mut SecretStore,
-        operation: Option<&OperationKind>,
+        journals: Journals<'_>,
     ) -> Result<ExecutionReport> {
         self.stop_if_interrupted()?;
         run::require_writable(plan)?;
@@ -187,8 +197,7 @@ impl Context {
             ));
         }
 
-        let operation = plan.operation.as_ref().or(operation);
-        let lock = ReleaseLease::new(self, plan, operation);
+        let lock = ReleaseLease::new(self, plan);
         lock.acquire()?;
 
         // This can take a while, so it comes before the last check of the state.
@@ -197,23 +206,27 @@ impl Context {
 
         let is_animated = self.interactivity == Interactivity::Interactive && !self.globals.quiet;
         let progress = Progress::new(is_animated, self.globals.quiet);
-        let run = Execution {
+        let mut run = Execution {
             context: self,
             plan,
             secrets,
             progress: &progress,
             lock: &lock,
+            journals,
             report: ExecutionReport::default(),
             done_message: None,
         };
         let report = lock.with_renewal(|| match &noted {
-            Some(noted) => noted.compare_after(&progress, || run::execute(run)),
-            None => run::execute(run),
+            Some(noted) => noted.compare_after(&progress, || run::execute(&mut run)),
+            None => run::execute(&mut run),
         });
 
-        lock.release(&report);
+        if !lock.is_lost() {
+            run.journals.end(&report, &|| lock.confirm());
+        }
+        lock.release();
         if report.failed.is_none() {
-            lease::remove_abandoned(self, plan, operation);
+            lease::remove_abandoned(self, plan);
         }
         Ok(report)
     }

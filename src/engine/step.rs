@@ -11,11 +11,13 @@ use strum::IntoStaticStr;
 use super::comparison::Loss;
 use super::execution::Execution;
 use super::guard::Guard;
+use super::journal;
 use super::local::LocalChange;
 use crate::chart::ResourceNames;
 use crate::helm::hooks::Hook;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::release::journal::Journal;
 use crate::text::Text;
 use crate::ui::page::Page;
 
@@ -105,6 +107,15 @@ impl Step {
     /// Adds an operation that is repeated until it succeeds.
     pub(crate) fn repeat(self, op: Op) -> Self {
         self.action(Action::Repeat(op))
+    }
+
+    /// Adds a change of this release's journal.
+    pub(crate) fn record(
+        self,
+        target: &Target,
+        edit: impl Fn(&mut Journal) + Send + Sync + 'static,
+    ) -> Self {
+        self.action(journal::record(target, edit))
     }
 
     pub(crate) fn wait(self, condition: Condition) -> Self {

@@ -45,6 +45,7 @@ error_codes! {
     Immutable = "IMMUTABLE",
     NotWhole = "NOT-WHOLE",
     Unfinished = "UNFINISHED",
+    Journal = "JOURNAL",
     StorageClass = "STORAGE-CLASS",
     MissingObject = "MISSING-OBJECT",
     Volumes = "VOLUMES",

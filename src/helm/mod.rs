@@ -74,6 +74,11 @@ impl HelmRelease {
         self.status.starts_with("pending-") || self.status == "uninstalling"
     }
 
+    /// Whether Helm was interrupted in a state that has no revision to go back to.
+    pub(crate) fn needs_uninstall(&self) -> bool {
+        matches!(self.status.as_str(), "pending-install" | "uninstalling")
+    }
+
     /// Returns whether an upgrade or a rollback has not finished. Then there are pods of the
     /// previous revision, and perhaps some of the next one.
     pub fn is_interrupted_upgrade(&self) -> bool {

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::annotations::{BOOTED_TAG, MIGRATION, Migration};
+use super::annotations::BOOTED_TAG;
 use super::objects::{Kind, ObjectName};
-use super::op::{Effect, Op};
-use super::stop_note::{STOPPED, StopNote};
+use super::op::Op;
 use super::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec, Program, StdinPart};
 
@@ -176,10 +175,17 @@ pub fn create(target: &Target, kind: Kind, manifest: Vec<StdinPart>) -> Op {
     Op::on_objects(create_any(target, manifest), &["create"], &[kind])
 }
 
-/// Like [`create`], for objects that no plan lists: Leases and access reviews.
-pub(super) fn create_any(target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
+/// Like [`create`], for objects that no plan lists: the Lease, the journal and access reviews.
+pub(crate) fn create_any(target: &Target, manifest: Vec<StdinPart>) -> CommandSpec {
     call(target, &["create", "--validate=false", "--filename", "-", "--output", "json"])
         .with_stdin(manifest)
+}
+
+/// Replaces the Lease or the journal. Fails unless the object still has the `resourceVersion` in
+/// the manifest.
+pub(crate) fn replace(target: &Target, manifest: &Value) -> CommandSpec {
+    call(target, &["replace", "--validate=false", "--filename", "-", "--output", "json"])
+        .with_stdin(vec![StdinPart::Text(manifest.to_string())])
 }
 
 /// Creates or updates mqctl's own objects with server-side apply. The manifest may contain secrets,
@@ -293,26 +299,6 @@ pub(super) fn annotate_pods(target: &Target, change: &[&str]) -> Op {
     let selector = target.pod_selector();
     let args = [&["annotate", "pods", "--selector", &selector], change].concat();
     patching(Kind::Pod, call(target, &args))
-}
-
-/// Records on the StatefulSet to which cluster its messages are migrated.
-pub fn mark_migration(target: &Target, migration: &Migration) -> Op {
-    annotate_stateful_set(target, MIGRATION, Some(&migration.note()))
-}
-
-/// Records on the StatefulSet who stopped it, or removes that record.
-pub fn note_stop(target: &Target, note: Option<&StopNote>) -> Op {
-    annotate_stateful_set(target, STOPPED, note.map(StopNote::to_annotation).as_deref())
-}
-
-/// Sets an annotation on the StatefulSet, or removes it. The operator leaves annotations alone.
-pub(super) fn annotate_stateful_set(target: &Target, key: &str, value: Option<&str>) -> Op {
-    let change = match value {
-        Some(value) => format!("{key}={value}"),
-        None => format!("{key}-"),
-    };
-    let args = ["annotate", "statefulset", &target.stateful_set, "--overwrite", &change];
-    patching(Kind::StatefulSet, call(target, &args)).with_effect(Effect::Isolated)
 }
 
 /// Records on mqctl's Secret which image tag has booted on the volumes.

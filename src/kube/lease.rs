@@ -7,9 +7,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::kubectl::{call, create_any};
+use super::kubectl::{self, call, create_any};
 use super::objects::Metadata;
-use super::operation_record::{OPERATION, OperationKind};
 use super::target::Target;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -49,8 +48,6 @@ pub struct Lease {
     pub resource_version: String,
     /// The holder is dead, or has not renewed the Lease for too long.
     pub is_expired: bool,
-    /// The operation that is half done unless the holder ends it.
-    pub operation: Option<OperationKind>,
 }
 
 #[derive(Default, Deserialize)]
@@ -78,7 +75,6 @@ impl From<LeaseObject> for Lease {
             started: annotation(STARTED),
         };
         Self {
-            operation: serde_json::from_str(&annotation(OPERATION)).ok(),
             renewed: spec.renew_time,
             duration: spec.lease_duration_seconds.map_or(LEASE_DURATION, Duration::from_secs),
             uid: metadata.uid,
@@ -126,16 +122,15 @@ impl Lease {
             uid: String::new(),
             resource_version: String::new(),
             is_expired: false,
-            operation: None,
         }
     }
 
-    /// Whether the holder of a recorded operation has stopped renewing the Lease. This trusts the
+    /// Whether the holder has stopped renewing the Lease. This trusts the
     /// clock of another computer, so it is for reports only, and never permits a takeover.
     pub(crate) fn is_stale(&self, now: jiff::Timestamp) -> bool {
         let Ok(renewed) = self.renewed.parse::<jiff::Timestamp>() else { return false };
         let age = Duration::try_from(now.duration_since(renewed)).unwrap_or_default();
-        self.operation.is_some() && age > self.duration.saturating_add(CLOCK_TOLERANCE)
+        age > self.duration.saturating_add(CLOCK_TOLERANCE)
     }
 
     pub fn manifest(&self, target: &Target, name: &str) -> Value {
@@ -157,9 +152,6 @@ impl Lease {
             },
         });
 
-        if let Some(operation) = &self.operation {
-            object["metadata"]["annotations"][OPERATION] = json!(operation).to_string().into();
-        }
         if !self.resource_version.is_empty() {
             object["metadata"]["resourceVersion"] = self.resource_version.as_str().into();
         }
@@ -171,7 +163,7 @@ impl Lease {
         let text = format!("another mqctl process is changing `{release}`: {self}");
         Failure::new(ErrorKind::TimedOut, text)
             .hint("run the same command again when it has ended")
-            .hint(mqctl!["unlock", profile].comment("if that process has died or must be stopped"))
+            .hint(mqctl!["abandon", profile].comment("if that process has died or must be stopped"))
             .code(ErrorCode::Locked)
     }
 }
@@ -200,8 +192,7 @@ pub fn create_with(
 
 /// Replaces the Lease of another process. Fails if that Lease has changed since mqctl read it.
 pub fn replace(target: &Target, lease: &Value) -> CommandSpec {
-    let args = ["replace", "--validate=false", "--filename", "-", "--output", "json"];
-    call(target, &args).with_stdin(vec![StdinPart::Text(lease.to_string())]).with_timeout(LIMIT)
+    kubectl::replace(target, lease).with_timeout(LIMIT)
 }
 
 /// Renews the Lease. Fails if another process has acquired it.
@@ -249,7 +240,6 @@ mod tests {
         let mut lease =
             Lease::new("ci@runner-1 pid 77 credentials rotate".to_owned(), process, time);
         lease.resource_version = "12".to_owned();
-        lease.operation = Some(OperationKind::Scale(5));
         let target = Target {
             namespace: "mq".into(),
             release: "q".into(),

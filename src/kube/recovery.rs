@@ -1,36 +1,12 @@
-//! Kubectl commands of a recovery. They record its progress, hold pods back, and let
-//! brokers start that wait for others.
+//! Kubectl commands of a recovery. They hold pods back, and let brokers start that wait for others.
 
 use serde_json::{Value, json};
 
-use super::annotations::RECOVERY_ANNOTATION;
-use super::kubectl::{self, annotate_stateful_set, call, exec, patching};
+use super::kubectl::{self, call, exec, patching};
 use super::objects::Kind;
 use super::op::{Effect, Op};
 use super::target::{INSTANCE, Target};
 use crate::system::process::StdinPart;
-
-/// Applies an object with a field manager for recoveries. The ConfigMap of the evidence contains
-/// data of several field managers, and each of them changes only its own.
-pub fn apply_note(target: &Target, object: &Value) -> Op {
-    apply_as("mqctl-recovery", target, object)
-}
-
-/// Records a strategy that did not help. Like `apply_note`, it has its own field manager.
-pub fn note_tried(target: &Target, object: &Value) -> Op {
-    apply_as("mqctl-tried", target, object)
-}
-
-/// Saves the StatefulSet that an upgrade recreates, or removes the saved copy. Like `apply_note`,
-/// it has its own field manager.
-pub fn apply_saved_statefulset(target: &Target, object: &Value) -> Op {
-    apply_as("mqctl-upgrade", target, object)
-}
-
-fn apply_as(manager: &str, target: &Target, object: &Value) -> Op {
-    let apply = kubectl::apply_as(manager, target, vec![StdinPart::Text(object.to_string())]);
-    Op::on_objects(apply, &["create", "patch"], Kind::of(object).as_slice())
-}
 
 /// Returns the ConfigMap that makes the start gate of the built-in chart hold these pods back.
 pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Value {
@@ -49,12 +25,6 @@ pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Va
 /// minute.
 pub fn open_start_gate(target: &Target, pod: &str) -> Op {
     Op::in_pod(call(target, &["exec", pod, "--container", "start-gate", "--", "touch", "/tmp/go"]))
-}
-
-/// Records on the StatefulSet that a recovery is in progress, or removes that record if `strategy`
-/// is `None`.
-pub fn annotate_recovery(target: &Target, strategy: Option<&str>) -> Op {
-    annotate_stateful_set(target, RECOVERY_ANNOTATION, strategy)
 }
 
 /// Checks that the StatefulSet starts at this ordinal. API servers before Kubernetes 1.27 drop the
@@ -100,7 +70,9 @@ pub fn own_ordinals_field(target: &Target, set: &str, start: usize) -> Op {
         "metadata": {"name": set},
         "spec": {"ordinals": {"start": start}},
     });
-    apply_note(target, &object)
+    let manifest = vec![StdinPart::Text(object.to_string())];
+    let apply = kubectl::apply_as("mqctl-recovery", target, manifest);
+    Op::on_objects(apply, &["create", "patch"], &[Kind::StatefulSet])
 }
 
 /// Ends the first process of the container, so that the kubelet restarts the container in the same

@@ -56,7 +56,11 @@ fn delete_pods_with(target: &Target, pods: &[impl AsRef<str>], grace: Grace, wai
 pub(super) fn orphan_pods(target: &Target) -> Op {
     let set = &target.stateful_set;
     let args = ["delete", "statefulset", set, "--cascade=orphan", "--ignore-not-found"];
-    Op::on_objects(call(target, &args), &["delete"], &[Kind::StatefulSet])
+
+    // After an interruption, only the revisions can prove that the saved copy is genuine.
+    let needs =
+        vec![Kind::StatefulSet.permission("delete"), ("list", "apps", "controllerrevisions")];
+    Op::new(call(target, &args), Needs::Permissions(needs), Effect::ChangesStatefulSet)
 }
 
 /// Deletes the StatefulSet with everything that it owns.

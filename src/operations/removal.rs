@@ -10,6 +10,7 @@ use crate::kube::annotations::BOOTED_TAG;
 use crate::kube::kubectl::{delete, remove_annotation};
 use crate::kube::objects::Kind;
 use crate::profile::Release;
+use crate::release::journal::Journal;
 use crate::release::live::Live;
 use crate::release::state::VolumeClaim;
 use crate::system::units::count;
@@ -60,6 +61,7 @@ pub(crate) fn discard(live: &Live) -> Vec<Step> {
         Step::changes("reset mqctl's notes", "on the version and the recovery of the old volumes")
             .run(delete(target, &notes))
             .run(remove_annotation(target, &names.secret, BOOTED_TAG))
+            .record(target, Journal::forget_volumes)
             .done("notes reset"),
     );
     steps
@@ -103,6 +105,7 @@ fn delete_volumes(live: &Live) -> Option<Step> {
     let step = Step::destroys(&title, "with all messages, queues, users and definitions")
         .loses([Loss::Everything])
         .run(delete(live.target(), &objects))
+        .record(live.target(), Journal::forget_volumes)
         .done(format!("{title} deleted"));
     Some(step)
 }

@@ -8,23 +8,23 @@ use super::kubectl::{self, Grace};
 use crate::engine::{Condition, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::kube::annotations::DELETED_BROKERS;
-use crate::kube::kubectl::{annotate_secret, announce_full_stop, exec, note_stop};
+use crate::kube::kubectl::{announce_full_stop, exec};
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
-use crate::kube::stop_note::StopNote;
 use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
+use crate::release::journal::Stop;
 use crate::release::live::Live;
 use crate::release::refusals::refusal;
 use crate::release::state::{BrokerPod, BrokerSet};
+use crate::system::timestamp::Timestamp;
 use crate::text::{Text, mqctl, text};
 
 /// Why all brokers stop. That decides what must survive.
 pub(crate) enum Shutdown {
-    /// `mqctl stop`. The user and the time (RFC 3339) are recorded on the StatefulSet.
-    Stop { user: String, now: String },
+    /// `mqctl stop`. The user and the time are recorded in the journal.
+    Stop { user: String, now: Timestamp },
     /// The same plan starts the brokers again with another Erlang cookie.
     NewCookie,
     /// The StatefulSet is deleted too, and Helm then creates it with a change that running brokers
@@ -109,22 +109,20 @@ pub(crate) fn stop_new_brokers(
 }
 
 fn stop_all(live: &Live, set: &BrokerSet, reason: &Shutdown) -> Vec<Step> {
-    let Release { target, names, .. } = live.release();
+    let target = live.target();
     let size = live.size();
 
     // Scaling down erases the number of brokers, so it has to be recorded first.
     let mut steps = Vec::new();
     let mut announcement = announce();
     match reason {
-        Shutdown::Stop { user, now } if set.stopped.is_none() => {
-            let note = StopNote::new(size, set.generation, now.clone(), user.clone());
-            steps.push(record_stop(target, &note));
+        Shutdown::Stop { user, now } if live.journal.stop.is_none() => {
+            steps.push(record_stop(target, Stop::new(size, set.generation, *now, user.clone())));
         }
         Shutdown::Stop { .. } | Shutdown::Purge => {}
         Shutdown::NewCookie | Shutdown::Redeploy | Shutdown::Uninstall => {
-            // The permission to delete a release need not include that to change its Secret.
-            let record = annotate_secret(target, &names.secret, DELETED_BROKERS, &size.to_string());
-            announcement = announcement.try_run(record);
+            announcement = announcement
+                .record(target, move |journal| journal.size_before_shutdown = Some(size));
         }
     }
     steps.push(announcement.try_run(announce_full_stop(target)));
@@ -135,10 +133,10 @@ fn stop_all(live: &Live, set: &BrokerSet, reason: &Shutdown) -> Vec<Step> {
     steps
 }
 
-fn record_stop(target: &Target, note: &StopNote) -> Step {
-    Step::changes("record the stop", "user, time and number of brokers, on the StatefulSet")
-        .run(note_stop(target, Some(note)))
-        .done("stop recorded on the StatefulSet")
+fn record_stop(target: &Target, stop: Stop) -> Step {
+    Step::changes("record the stop", "user, time and number of brokers, in the journal")
+        .record(target, move |journal| journal.stop = Some(stop.clone()))
+        .done("stop recorded in the journal")
 }
 
 fn announce() -> Step {

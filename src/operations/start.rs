@@ -5,7 +5,6 @@ use super::kubectl::scale;
 use crate::engine::Step;
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::kube::annotations::DELETED_BROKERS;
 use crate::kube::kubectl;
 use crate::profile::Release;
 use crate::release::live::Live;
@@ -42,29 +41,10 @@ pub(crate) fn start(live: &Live) -> Result<Step, Failure> {
     }
 
     // From now on the StatefulSet has the number of brokers again.
-    if set.stopped.is_some() {
-        step = step.run(kubectl::note_stop(target, None));
-    }
-    if live.secret_annotations.deleted_brokers.is_some() {
-        step = forget_size(live, step);
-    }
-    Ok(step)
-}
-
-/// Like [`start`], for brokers that an earlier step of the same plan may have shut down.
-///
-/// # Errors
-/// As [`start`].
-pub(crate) fn start_again(live: &Live) -> Result<Step, Failure> {
-    let step = start(live)?;
-    if live.secret_annotations.deleted_brokers.is_some() {
-        return Ok(step);
-    }
-    Ok(forget_size(live, step))
-}
-
-fn forget_size(live: &Live, step: Step) -> Step {
-    step.try_run(kubectl::remove_annotation(live.target(), &live.names().secret, DELETED_BROKERS))
+    Ok(step.record(target, |journal| {
+        journal.stop = None;
+        journal.size_before_shutdown = None;
+    }))
 }
 
 /// The refusal for a stopped release that has lost objects which only an installation creates.

@@ -7,19 +7,20 @@ use super::kubectl::{self, Grace};
 use super::{guards, roll};
 use crate::engine::{Condition, Step};
 use crate::kube::kubectl::reclaim_fields;
-use crate::kube::recovery;
+use crate::release::journal::{Journal, SavedStatefulSet};
 use crate::release::live::Live;
-use crate::release::state::recovery_note;
 
-/// Adds the actions that delete the StatefulSet without its pods. A copy is saved in the cluster
+const RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
+
+/// Adds the actions that delete the StatefulSet without its pods. A copy is saved in the journal
 /// first, so that any later run can restore it.
 pub(crate) fn save_and_remove(live: &Live, step: Step, manifest: &Value) -> Step {
-    let target = live.target();
-    let saved = recovery_note::save_statefulset(&live.names().evidence, &target.release, manifest);
-    remove(live, step.run(recovery::apply_saved_statefulset(target, &saved)))
+    let saved = SavedStatefulSet::new(manifest);
+    let save = move |journal: &mut Journal| journal.saved_stateful_set = Some(saved.clone());
+    remove(live, step.record(live.target(), save))
 }
 
-/// Like [`save_and_remove`], for a recovery, whose own note has the copy.
+/// Like [`save_and_remove`], for a recovery, which records the copy with its progress.
 pub(crate) fn remove(live: &Live, step: Step) -> Step {
     step.run(kubectl::orphan_pods(live.target()))
 }
@@ -31,9 +32,7 @@ pub(crate) fn restore(live: &Live, step: Step, manifest: &Value) -> Step {
 
 /// Adds the action that deletes the saved copy, once a StatefulSet exists again.
 pub(crate) fn drop_saved_copy(live: &Live, step: Step) -> Step {
-    let target = live.target();
-    let cleared = recovery_note::clear_note(&live.names().evidence, &target.release);
-    step.run(recovery::apply_saved_statefulset(target, &cleared))
+    step.record(live.target(), |journal| journal.saved_stateful_set = None)
 }
 
 /// Adds the actions that replace the StatefulSet during a recovery. The `stuck` pods are deleted in
@@ -51,11 +50,13 @@ pub(crate) fn apply(live: &Live, step: Step, manifest: &Value) -> Step {
     // To Kubernetes, a StatefulSet that leaves brokers out has been scaled down. Their volumes
     // must stay until the manifest with all brokers brings the original policy back.
     let spec = &mut manifest["spec"];
-    let leaves_brokers_out = spec["replicas"].as_u64().is_some_and(|it| it < live.size().into());
-    if leaves_brokers_out
-        && let Some(policy) = spec.pointer_mut("/persistentVolumeClaimRetentionPolicy/whenScaled")
-    {
-        *policy = json!("Retain");
+    let current = live.stateful_set.as_ref();
+    let size = live.size().max(current.map_or(0, |set| set.replicas));
+    let leaves_brokers_out = spec["replicas"].as_u64().is_some_and(|it| it < size.into());
+    let has_policy = spec[RETENTION].is_object()
+        || current.is_some_and(|set| set.spec.deletes_claims(guards::WHEN_SCALED));
+    if leaves_brokers_out && has_policy {
+        spec[RETENTION][guards::WHEN_SCALED] = json!("Retain");
     }
 
     step.run(reclaim_fields(live.target(), manifest.to_string()))

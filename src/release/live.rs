@@ -4,10 +4,9 @@ use std::ops::{Deref, DerefMut};
 
 use serde_json::Value;
 
-use super::state::recovery_note::{self, RecoveryInProgress};
+use super::journal::Rebuild;
 use super::state::{BrokerPod, ClusterState};
 use crate::chart::ResourceNames;
-use crate::kube::rebuild_note::RebuildNote;
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release, record};
 use crate::system::yaml;
@@ -64,8 +63,8 @@ impl Live {
 
     /// Splits off the objects that a rebuild deletes. What remains is the state that its
     /// installation will find.
-    pub(crate) fn take_release(&mut self, note: &RebuildNote, tag: &str) -> Self {
-        Self { sized: self.sized.clone(), state: self.state.take_objects(note, tag) }
+    pub(crate) fn take_release(&mut self, rebuild: &Rebuild, tag: &str) -> Self {
+        Self { sized: self.sized.clone(), state: self.state.take_objects(rebuild, tag) }
     }
 }
 
@@ -101,9 +100,7 @@ impl ClusterState {
             return Some(set.manifest.clone());
         }
 
-        let evidence = self.evidence.get()?;
-        let of_recovery = RecoveryInProgress::read(evidence).map(|note| note.stateful_set);
-        of_recovery.or_else(|| recovery_note::saved_statefulset(evidence))
+        Some(self.journal.stateful_set()?.manifest().clone())
     }
 
     /// For `status` and `doctor`, which ask the brokers while they read the objects: the release
@@ -120,12 +117,14 @@ impl ClusterState {
     /// The number of brokers that the release has while it runs.
     fn size(&self, profile: &Profile) -> u32 {
         // A recovery changes `replicas` to hold brokers back.
-        let recovery = self.evidence.get().and_then(RecoveryInProgress::read);
-        if let Some(size) = recovery.and_then(|note| replicas_in(&note.stateful_set)) {
+        let recovery = self.journal.recovery.as_ref();
+        if let Some(size) =
+            recovery.and_then(|recovery| replicas_in(recovery.stateful_set.manifest()))
+        {
             return size;
         }
 
-        let before_shutdown = self.secret_annotations.deleted_brokers.and_then(plausible);
+        let before_shutdown = self.journal.size_before_shutdown;
         let last_known = before_shutdown.or(self.deployed_size()).unwrap_or(profile.replicas);
 
         let Some(set) = &self.stateful_set else {
@@ -135,8 +134,8 @@ impl ClusterState {
             return saved.unwrap_or(last_known.max(orphans));
         };
 
-        if let Some(size) = set.stopped.as_ref().and_then(|stop| plausible(stop.replicas)) {
-            return size;
+        if let Some(stop) = &self.journal.stop {
+            return stop.replicas;
         }
 
         // A shutdown lowers `replicas` one at a time, and may have been interrupted.

@@ -13,6 +13,7 @@ pub mod finding;
 pub(crate) mod generated_passwords;
 pub mod health;
 pub(crate) mod helm_records;
+pub mod journal;
 pub mod lint;
 pub mod live;
 pub(crate) mod observe;

@@ -66,9 +66,8 @@ pub(crate) const INIT_PERMISSIONS: [Permission; 2] =
     [("create", "", "namespaces"), ("patch", "", "namespaces")];
 
 /// The additional permissions for an upgrade that recreates the StatefulSet.
-pub(crate) const RECREATE_PERMISSIONS: [Permission; 4] = [
-    ("get", "", "configmaps"),
-    ("patch", "", "configmaps"),
+pub(crate) const RECREATE_PERMISSIONS: [Permission; 3] = [
+    ("list", "apps", "controllerrevisions"),
     ("delete", "apps", "statefulsets"),
     ("patch", "", "persistentvolumeclaims"),
 ];
@@ -123,24 +122,24 @@ pub(crate) const REBUILD_PERMISSIONS: [Permission; 6] = [
     ("delete", "", "persistentvolumeclaims"),
 ];
 
-/// The permission that `rebuild --abandon` needs besides reading the release.
-pub(crate) const REBUILD_NOTE_PERMISSIONS: [Permission; 1] = [("patch", "", "secrets")];
-
 /// The permissions to create the Service for clients outside the cluster. mqctl applies it
 /// server-side, which needs `patch`.
 pub(crate) const EXPOSE_PERMISSIONS: [Permission; 3] =
     [("get", "", "services"), ("create", "", "services"), ("patch", "", "services")];
 
-/// The permissions that `unlock` needs to read the state of the Helm release.
-pub(crate) const UNLOCK_PERMISSIONS: [Permission; 2] =
+/// The permissions that `abandon` needs to read the state of the Helm release.
+pub(crate) const ABANDON_PERMISSIONS: [Permission; 2] =
     [("get", "", "secrets"), ("list", "", "secrets")];
 
 /// The permissions to delete the Service for clients outside the cluster.
 pub(crate) const UNEXPOSE_PERMISSIONS: [Permission; 2] =
     [("get", "", "services"), ("delete", "", "services")];
 
-/// The permissions for the Lease, which each command needs that changes a release.
-pub(crate) const LEASE_PERMISSIONS: [Permission; 5] = [
+/// The permissions for the Lease and the journal, which each command needs that changes a release.
+pub(crate) const LEASE_PERMISSIONS: [Permission; 8] = [
+    ("get", "", "configmaps"),
+    ("create", "", "configmaps"),
+    ("update", "", "configmaps"),
     ("get", "coordination.k8s.io", "leases"),
     ("create", "coordination.k8s.io", "leases"),
     ("update", "coordination.k8s.io", "leases"),
@@ -149,7 +148,8 @@ pub(crate) const LEASE_PERMISSIONS: [Permission; 5] = [
 ];
 
 /// The permissions that a recovery needs with every strategy.
-pub(crate) const RECOVER_PERMISSIONS: [Permission; 14] = [
+pub(crate) const RECOVER_PERMISSIONS: [Permission; 15] = [
+    ("list", "apps", "controllerrevisions"),
     ("get", "", "pods"),
     ("list", "", "pods"),
     ("create", "", "pods"),

@@ -3,6 +3,7 @@
 
 use anyhow::Result;
 
+use super::journal::StoredJournal;
 use super::observe::StateQuery;
 use super::ownership;
 use super::state::{ClusterState, Existence};
@@ -44,6 +45,9 @@ impl StateQuery<'_> {
         let mut state = self.parse_objects(&readable, &[])?;
         if refused.iter().any(|line| line.contains("configmaps \"")) {
             state.evidence = Existence::Unknown;
+            if state.stored_journal == StoredJournal::Missing {
+                state.stored_journal = StoredJournal::Unknown;
+            }
         }
         if kubectl::items(get).is_empty() && others.iter().any(CommandOutput::success) {
             return Err(empty_answer().into());

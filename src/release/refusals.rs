@@ -16,7 +16,7 @@ pub(crate) fn refusal(code: ErrorCode, message: &str) -> Failure {
 /// # Errors
 /// The user who stopped them, and when: exit 78, nothing changed.
 pub(crate) fn require_started(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
-    let Some(stopped) = state.stateful_set.as_ref().and_then(|set| set.stopped.as_ref()) else {
+    let Some(stopped) = &state.journal.stop else {
         return Ok(());
     };
     Err(scaled_to_zero(profile, state, &format!("`{}` is {stopped}", profile.release)))

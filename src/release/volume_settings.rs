@@ -30,7 +30,7 @@ impl ClusterState {
         if let Some(annotations) = self.volume_annotations() {
             return Some(queue_type(&annotations));
         }
-        let of_old_volumes = self.rebuild()?.queue_type?;
+        let of_old_volumes = self.journal.rebuild()?.queue_type.clone()?;
         ["classic", "quorum"].into_iter().find(|kind| *kind == of_old_volumes)
     }
 

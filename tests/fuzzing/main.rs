@@ -14,6 +14,7 @@
     reason = "a test may do what the product must not, and ends by a panic that says why"
 )]
 
+mod journal;
 mod mutate;
 mod readers;
 

@@ -9,6 +9,8 @@ use mqctl::release::state::{BrokerPod, BrokerSet};
 use mqctl::system::process::CommandOutput;
 use mqctl::{chart, helm, profile, rabbitmq};
 
+use crate::journal;
+
 pub(crate) struct Reader {
     pub(crate) name: &'static str,
     /// Real texts.
@@ -21,7 +23,7 @@ pub(crate) struct Reader {
     pub(crate) read: fn(&[u8]) -> bool,
 }
 
-pub(crate) const READERS: [Reader; 3] = [
+pub(crate) const READERS: [Reader; 4] = [
     Reader {
         name: "profile",
         texts: &PROFILES,
@@ -31,6 +33,7 @@ pub(crate) const READERS: [Reader; 3] = [
     },
     Reader { name: "log", texts: &LOGS, words: &LOG_WORDS, share: 10, read: read_log },
     Reader { name: "json", texts: &ANSWERS, words: &ANSWER_WORDS, share: 10, read: read_answer },
+    journal::READER,
 ];
 
 const PROFILES: [&str; 7] = [

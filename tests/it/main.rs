@@ -44,6 +44,7 @@ mod plan;
 mod profile;
 mod recover;
 mod repository;
+mod security;
 mod status;
 mod upgrade;
 

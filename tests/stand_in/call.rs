@@ -160,9 +160,15 @@ impl Call {
         removes || renews || creates
     }
 
+    /// Whether the call reads or writes only the journal.
+    pub fn is_journal_call(&self) -> bool {
+        self.stdin.contains(r#""journal.json""#)
+            || (self.fits("* json configmap/*-mqctl-journal") && self.words().len() == 5)
+    }
+
     /// Whether the call is a change of a plan.
     pub fn is_change(&self) -> bool {
-        !self.is_read() && !self.is_lease_call()
+        !self.is_read() && !self.is_lease_call() && !self.is_journal_call()
     }
 }
 

@@ -22,14 +22,6 @@ fn describe_stdin(call: &Call) -> String {
         return "(the probe)".to_owned();
     }
     let Ok(json) = serde_json::from_str::<Value>(&call.stdin) else { return call.stdin.clone() };
-    if call.stdin.contains("recovery.json") {
-        let note: Value =
-            serde_json::from_str(json["data"]["recovery.json"].as_str().unwrap()).unwrap();
-        return format!(
-            "(ConfigMap {}: {}, first {})",
-            json["metadata"]["name"], note["strategy"], note["way"]["first"]
-        );
-    }
     if json["kind"] == "StatefulSet" {
         let spec = &json["spec"];
         return format!(

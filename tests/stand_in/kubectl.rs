@@ -18,6 +18,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
 
     Some(match &call.words()[..] {
         ["version", ..] => Reply::success(VERSION),
+        ["get", "controllerrevisions", ..] => revisions(cluster),
         ["get", words @ ..] => get(cluster, call, words),
         ["logs", ..] => logs::answer(cluster, call),
         ["exec", ..] => broker::answer(cluster, call)?,
@@ -31,8 +32,8 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["patch", "lease", name, ..] => either(lease::renew(cluster, name, call)),
         ["delete", "--raw", path, ..] => either(lease::delete(cluster, path, call)),
         ["replace", ..] => match Object::all_in(call.input()).remove(0) {
-            object if object.kind == "Lease" => either(lease::replace(cluster, object)),
-            record => replace_helm_record(cluster, &record),
+            record if record.kind == "Secret" => replace_helm_record(cluster, &record),
+            object => either(lease::replace(cluster, object)),
         },
         ["create", ..] => create(cluster, call),
         ["apply", ..] => apply(cluster, call),
@@ -44,6 +45,23 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["wait" | "label", ..] => Reply::default(),
         _ => return None,
     })
+}
+
+/// Keeps the pod template of each StatefulSet before a call can change it, as the controller does.
+pub(crate) fn keep_revisions(cluster: &Cluster) {
+    for set in cluster.files("statefulset.").iter().filter_map(|file| cluster.object(file)) {
+        let revision = json!({
+            "kind": "ControllerRevision",
+            "metadata": {"name": format!("{}-5d8f7c", set.metadata.name)},
+            "data": {"spec": {"template": set.spec["template"]}},
+        });
+        cluster.append_to_world("revisions", &format!("{revision}\n"));
+    }
+}
+
+fn revisions(cluster: &Cluster) -> Reply {
+    let revisions = cluster.in_world("revisions").unwrap_or_default();
+    Reply::success(format!(r#"{{"items":[{}]}}"#, revisions.trim_end().replace('\n', ",")))
 }
 
 /// Objects by name, or all of some kinds, always as a List.
@@ -116,7 +134,7 @@ fn create(cluster: &Cluster, call: &Call) -> Reply {
         match object.kind.as_str() {
             "SelfSubjectAccessReview" => object.status = json!({"allowed": true}),
             "Pod" => run_helper_pod(cluster, object.clone()),
-            "Lease" => {
+            "Lease" | "ConfigMap" => {
                 object.metadata.resource_version = Some("1".to_owned());
                 object.metadata.uid = Some("u1".to_owned());
                 cluster.store(&object);
@@ -137,8 +155,7 @@ fn apply(cluster: &Cluster, call: &Call) -> Reply {
             (_, "Pod") => run_helper_pod(cluster, object),
             (_, "Service") => expose(cluster, object),
             (_, "Secret") => apply_secret(cluster, object),
-            (_, "ConfigMap") => apply_config_map(cluster, object, manager),
-            (_, "Namespace") => cluster.store(&object),
+            (_, "ConfigMap" | "Namespace") => cluster.store(&object),
             _ => {}
         }
     }
@@ -189,34 +206,14 @@ fn expose(cluster: &Cluster, mut service: Object) {
 
 /// What `kubectl annotate` has written belongs to another field manager, and stays.
 fn apply_secret(cluster: &Cluster, mut secret: Object) {
-    const ANNOTATED: [&str; 5] = [
-        "mqctl/booted-tag",
-        "mqctl/protected",
-        "mqctl/deleted-brokers",
-        "mqctl/password-copies",
-        "mqctl/bindings",
-    ];
+    const ANNOTATED: [&str; 4] =
+        ["mqctl/booted-tag", "mqctl/protected", "mqctl/password-copies", "mqctl/bindings"];
 
     let existing = cluster.object(&secret.file()).unwrap_or_default().metadata.annotations;
     for (key, value) in existing.into_iter().filter(|(key, _)| ANNOTATED.contains(&key.as_str())) {
         secret.metadata.annotations.entry(key).or_insert(value);
     }
     cluster.store(&secret);
-}
-
-/// Each field manager has its own keys of the ConfigMap with the evidence.
-fn apply_config_map(cluster: &Cluster, mut config_map: Object, manager: &str) {
-    let owner = |key: &str| match key {
-        "recovery.json" => "mqctl-recovery",
-        "stateful-set.json" => "mqctl-upgrade",
-        _ => "mqctl",
-    };
-
-    let existing = cluster.object(&config_map.file()).unwrap_or_default().data;
-    for (key, value) in existing.into_iter().filter(|(key, _)| owner(key) != manager) {
-        config_map.data.entry(key).or_insert(value);
-    }
-    cluster.store(&config_map);
 }
 
 /// After a failed uninstall, `helm list` shows the status of the record.

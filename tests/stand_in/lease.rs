@@ -1,18 +1,17 @@
-//! The Lease, whose version and holder the API server compares.
+//! The Lease and the journal, whose versions the API server compares.
 
 use crate::cluster::{Cluster, Object};
 use crate::{Call, Reply};
 
-pub(crate) fn replace(cluster: &Cluster, mut lease: Object) -> Result<Reply, Reply> {
-    let current =
-        as_seen(cluster, &lease.metadata.name, lease.metadata.resource_version.as_deref())?;
-    lease.metadata.uid = Some("u1".to_owned());
-    Ok(store_next_version(cluster, lease, &current))
+pub(crate) fn replace(cluster: &Cluster, mut object: Object) -> Result<Reply, Reply> {
+    let current = as_seen(cluster, &object.file(), object.metadata.resource_version.as_deref())?;
+    object.metadata.uid = Some("u1".to_owned());
+    Ok(store_next_version(cluster, object, &current))
 }
 
 /// A JSON patch that first tests the holder.
 pub(crate) fn renew(cluster: &Cluster, name: &str, call: &Call) -> Result<Reply, Reply> {
-    let lease = existing(cluster, name)?;
+    let lease = existing(cluster, &format!("lease.{name}"))?;
     let patch: serde_json::Value = serde_json::from_str(call.value_of("--patch").unwrap()).unwrap();
     if lease.spec["holderIdentity"] != patch[0]["value"] {
         return Err(Reply::failure(
@@ -23,26 +22,24 @@ pub(crate) fn renew(cluster: &Cluster, name: &str, call: &Call) -> Result<Reply,
 }
 
 pub(crate) fn delete(cluster: &Cluster, path: &str, call: &Call) -> Result<Reply, Reply> {
-    let name = path.rsplit('/').next().unwrap();
-    let lease = as_seen(cluster, name, call.input()["preconditions"]["resourceVersion"].as_str())?;
+    let file = format!("lease.{}", path.rsplit('/').next().unwrap());
+    let lease = as_seen(cluster, &file, call.input()["preconditions"]["resourceVersion"].as_str())?;
     cluster.remove(&lease.file());
     Ok(Reply::default())
 }
 
-fn existing(cluster: &Cluster, name: &str) -> Result<Object, Reply> {
-    let error =
-        format!("Error from server (NotFound): leases.coordination.k8s.io \"{name}\" not found");
-    cluster.object(&format!("lease.{name}")).ok_or_else(|| Reply::failure(error))
+fn existing(cluster: &Cluster, file: &str) -> Result<Object, Reply> {
+    let error = format!("Error from server (NotFound): {file} not found");
+    cluster.object(file).ok_or_else(|| Reply::failure(error))
 }
 
-fn as_seen(cluster: &Cluster, name: &str, version: Option<&str>) -> Result<Object, Reply> {
-    let lease = existing(cluster, name)?;
-    if lease.metadata.resource_version.as_deref() == version {
-        return Ok(lease);
+fn as_seen(cluster: &Cluster, file: &str, version: Option<&str>) -> Result<Object, Reply> {
+    let object = existing(cluster, file)?;
+    if object.metadata.resource_version.as_deref() == version {
+        return Ok(object);
     }
     Err(Reply::failure(format!(
-        "Error from server (Conflict): Operation cannot be fulfilled on leases.coordination.k8s.io \"{name}\": the object \
-         has been modified"
+        "Error from server (Conflict): Operation cannot be fulfilled on {file}: the object has been modified"
     )))
 }
 

@@ -13,6 +13,7 @@
 //! | `cluster/release` | what `helm list` prints |
 //! | `cluster/answer.POD`, `probe.POD`, `log.POD`, `previous.POD` | a broker's status, what the probe finds, its logs |
 //! | `chart/` | what `helm upgrade` puts into the cluster |
+//! | `revisions` | the pod templates that the StatefulSets have had |
 //! | `unforeseen` | the calls that the stand-in does not know |
 
 #![expect(
@@ -129,6 +130,10 @@ fn find_world(call: &Call) -> PathBuf {
 }
 
 fn answer(cluster: &Cluster, call: &Call) -> Reply {
+    if call.is_change() {
+        kubectl::keep_revisions(cluster);
+    }
+
     let reply = match call.program.as_str() {
         "helm" => helm::answer(cluster, call),
         "kubectl" => kubectl::answer(cluster, call),

@@ -11,7 +11,7 @@ use super::counts::CountedQueue;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::broker::Function;
-use crate::release::state::recovery_note::is_broker_name;
+use crate::release::journal::recovery::is_broker_name;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, is_dns_name};
 use crate::ui::output::format_bytes;

@@ -10,9 +10,9 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::operation_record::OperationKind;
 use crate::profile::backup::Location;
 use crate::profile::{self, Release, draft};
 use crate::release::discovery;
@@ -21,15 +21,15 @@ use repository::Repository;
 
 mod archive;
 pub(crate) mod counts;
-mod create;
+pub(crate) mod create;
 mod list;
 mod manifest;
 pub(crate) mod move_volumes;
 pub(crate) mod offer;
 mod repository;
-mod restore;
+pub(crate) mod restore;
 pub(crate) mod schedule;
-mod verify;
+pub(crate) mod verify;
 mod volumes;
 
 /// Back up and restore the brokers with their messages

@@ -11,7 +11,7 @@ pub(crate) fn backup_first(release: &Release, state: &ClusterState) -> Option<Te
 
     let mut create = mqctl!["backup", "create", release.profile.name];
     if release.profile.backup.repository.is_none() {
-        let last = state.secret_annotations.last_backup.as_ref();
+        let last = state.journal.last_backup.as_ref();
         create = create.args(["--repository", last.map_or("backups", |last| &last.repository)]);
     }
     Some(text!["only a backup can undo this; make one first: ", create])
@@ -24,7 +24,7 @@ pub(crate) fn before_loss(release: &Release, state: &ClusterState) -> Option<Tex
 
 /// `None` if the release has no backup.
 pub(crate) fn restore_instead(release: &Release, state: &ClusterState) -> Option<Text> {
-    let last = state.secret_annotations.last_backup.as_ref()?;
+    let last = state.journal.last_backup.as_ref()?;
     let offer = format!(
         "a restore may lose less: it brings back {} from {}, and loses all that came later: ",
         count(last.messages, "message"),

@@ -110,6 +110,7 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
         rule("", &["pods/log"], &["get"], &pods),
         rule("", &["pods/exec"], &["get", "create"], &pods),
         rule("", &["configmaps"], &["get"], &[&names.evidence, &names.start_gate]),
+        rule("", &["configmaps"], &["get", "update"], &[&names.journal]),
         rule("", &["secrets"], &["get"], &[&names.secret, &names.retired]),
         rule("", &["secrets"], &["patch"], &[&names.secret]),
         rule("coordination.k8s.io", &["leases"], &["create"], &[]),
@@ -128,7 +129,8 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
             rule("apps", &["statefulsets"], &["create", "patch", "delete", "watch"], &[]),
             rule("", &["pods"], &["create", "patch", "delete", "watch"], &[]),
             rule("", &["pods/exec"], &["get", "create"], &[]),
-            rule("", &["configmaps"], &["create", "patch", "list"], &[]),
+            rule("apps", &["controllerrevisions"], &["list"], &[]),
+            rule("", &["configmaps"], &["list"], &[]),
         ]);
     }
     rules

@@ -11,7 +11,7 @@ use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::profile::{Release, record};
-use crate::release::state::{ClusterState, IMAGE_TAG, ROTATING_ANNOTATION};
+use crate::release::state::{ClusterState, IMAGE_TAG};
 use crate::system::process::StdinPart;
 use crate::system::secret::{KEYS, SecretKind};
 
@@ -26,9 +26,8 @@ pub(crate) struct CredentialsSecret<'a> {
     pub(crate) recorded: Option<&'a str>,
     /// The new secret of an unfinished rotation, which is stored beside the current one.
     pub(crate) next: Option<SecretKind>,
-    /// If set, pods that start from now on get the new secret. The list contains the UIDs of the
-    /// pods that still use the old one; it is kept on the Secret until the rotation is finished.
-    pub(crate) ahead: Option<&'a [String]>,
+    /// Whether pods that start from now on get the new secret.
+    pub(crate) is_next_in_use: bool,
 }
 
 impl<'a> CredentialsSecret<'a> {
@@ -37,7 +36,7 @@ impl<'a> CredentialsSecret<'a> {
         let tag = state.image_tag().unwrap_or(&release.profile.image.tag);
         // A take-over applies no profile. Its record is empty until the first upgrade.
         let recorded = Some(state.secret_annotations.profile.as_deref().unwrap_or_default());
-        Self { release, tag, recorded, next: None, ahead: None }
+        Self { release, tag, recorded, next: None, is_next_in_use: false }
     }
 
     pub(crate) fn write(&self, detail: impl Into<String>) -> Step {
@@ -54,15 +53,12 @@ impl<'a> CredentialsSecret<'a> {
         let Release { profile, target, names } = self.release;
 
         let recorded = self.recorded.map_or_else(|| record::encode(profile), str::to_owned);
-        let mut metadata = json!({
+        let metadata = json!({
             "name": names.secret,
             "namespace": target.namespace,
             "labels": target.own_labels(),
             "annotations": {IMAGE_TAG: self.tag, PROFILE: recorded},
         });
-        if let Some(pods) = self.ahead {
-            metadata["annotations"][ROTATING_ANNOTATION] = pods.join(",").into();
-        }
 
         // The keys without a secret.
         let user = STANDARD.encode(&profile.credentials.username);
@@ -84,7 +80,7 @@ impl<'a> CredentialsSecret<'a> {
             .iter()
             .filter_map(|(key, field)| Some((key.as_str(), field.secret()?)));
         for (key, kind) in KEYS.into_iter().chain(next).chain(of_chart) {
-            let gets_new_secret = self.ahead.is_some() && self.next == Some(kind.next());
+            let gets_new_secret = self.is_next_in_use && self.next == Some(kind.next());
             parts.extend([
                 StdinPart::Text(format!(r#","{key}":""#)),
                 StdinPart::Secret(if gets_new_secret { kind.next() } else { kind }),

@@ -8,10 +8,10 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::definitions::{
@@ -139,7 +139,7 @@ fn export(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
     let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
     // The new cluster of a rebuild may lack its definitions, and must not replace the last backup.
-    if args.file.is_none() && state.rebuild().is_some() {
+    if args.file.is_none() && state.journal.rebuild().is_some() {
         let release = profile.release.as_str();
         let rebuild = Unfinished::new(OperationKind::Rebuild, &state, &profile.name, release);
         return Err(rebuild.refusal().into());

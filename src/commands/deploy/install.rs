@@ -25,11 +25,11 @@ use crate::commands::definitions::pending::PendingDefinitions;
 use crate::commands::expose::open_users;
 use crate::context::Context;
 use crate::context::globals::profile_as_file;
+use crate::context::operation::OperationKind;
 use crate::engine::{Impact, Overview, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::operation_record::OperationKind;
 use crate::profile::definitions::{Definitions, DefinitionsFile};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::tls_login::{self, TlsLogin};
@@ -196,7 +196,7 @@ pub(crate) fn prepare_for(
     let mut state = read_to_change(context, release, operation.is_none(), opt_ins)?;
     state.users = users::fetch(&context.tools, release, &state)?;
 
-    if state.recorded_operation() == Some(OperationKind::MoveVolumes) {
+    if state.journal.operation_kind() == Some(OperationKind::MoveVolumes) {
         return Ok(PreparedPlan::prerequisite(move_volumes::settle(context, release)?, local));
     }
 
@@ -328,6 +328,7 @@ pub(crate) fn plan_change(
         require_permissions_for(plan.ops(), &state, target)?;
     }
 
+    plan.notes.profile_changes = overview::profile_changes(&change).unwrap_or_default();
     if overview::is_wanted(context) {
         plan.notes.overview = overview::fetch(context, &change, &plan);
     }
@@ -395,7 +396,7 @@ pub(crate) fn read_to_change(
     } else {
         lease::observe_when_free(context, &query)?
     };
-    lease::require_allowed(context, profile, &state)?;
+    lease::require_allowed(context, &state)?;
 
     require_can_change(&state, &release.target)?;
     certificate::planner::require_usable(release, &state, Timestamp(context.now().as_second()))?;

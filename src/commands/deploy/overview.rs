@@ -17,6 +17,7 @@ use crate::kube::objects;
 use crate::profile::{self, Release, record};
 use crate::rabbitmq::broker::{self, Function};
 use crate::rabbitmq::queues::QueueType;
+use crate::release::journal::Change;
 use crate::system::secret::SecretStore;
 use crate::system::secret::in_values::masked;
 use crate::system::units::count;
@@ -54,19 +55,8 @@ pub(super) fn fetch(
     }
 
     let set = change.state.stateful_set.as_ref().filter(|_| plan.changes())?;
-    let applied = record::decode(change.state.secret_annotations.profile.as_ref()?)?;
     let running = broker_container(&set.manifest, change.release);
-
-    let mut old = settings(&applied)?;
-    let new = settings(&change.final_profile().text.0)?;
-    // The chart has chosen the resources that the old profile left out.
-    for path in new.keys().filter(|path| path[0] == "resources") {
-        if let Some(value) = running.pointer(&format!("/{}", path.join("/"))) {
-            old.entry(path.clone()).or_insert_with(|| entries(value));
-        }
-    }
-
-    let rows = compare(&old, &new);
+    let rows: Vec<_> = plan.notes.profile_changes.iter().flat_map(rows).collect();
     if rows.is_empty() {
         return None;
     }
@@ -103,6 +93,24 @@ pub(super) fn fetch(
         hidden_objects = 0;
     }
     Some(Overview { summary, page, hidden_objects })
+}
+
+/// How the profile differs from the one that mqctl has applied last. `None` if that is unknown.
+pub(super) fn profile_changes(change: &ReleaseChange<'_>) -> Option<Vec<Change>> {
+    let applied = record::decode(change.state.secret_annotations.profile.as_ref()?)?;
+    let mut old = settings(&applied)?;
+    let new = settings(&change.final_profile().text.0)?;
+
+    // The chart has chosen the resources that the old profile left out.
+    if let Some(set) = &change.state.stateful_set {
+        let running = broker_container(&set.manifest, change.release);
+        for path in new.keys().filter(|path| path[0] == "resources") {
+            if let Some(value) = running.pointer(&format!("/{}", path.join("/"))) {
+                old.entry(path.clone()).or_insert_with(|| entries(value));
+            }
+        }
+    }
+    Some(compare(&old, &new))
 }
 
 /// The entries of each setting by its path: the elements of a list, or the lines of a text.
@@ -152,36 +160,39 @@ fn entries(value: &Value) -> Vec<String> {
     }
 }
 
-fn compare(old: &Settings, new: &Settings) -> Vec<[Text; 2]> {
+fn compare(old: &Settings, new: &Settings) -> Vec<Change> {
     let schema = profile::schema();
 
-    let mut rows = Vec::new();
+    let mut changes = Vec::new();
     for path in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
         let field = path.iter().fold(&schema, |section, key| &section["properties"][key]);
         let default = field.get("default").filter(|default| **default != json!([]));
         let default = default.map(entries).unwrap_or_default();
         let [before, after] = [old, new].map(|settings| settings.get(path).unwrap_or(&default));
-        let removed: Vec<&String> = before.iter().filter(|entry| !after.contains(entry)).collect();
-        let added: Vec<&String> = after.iter().filter(|entry| !before.contains(entry)).collect();
-
-        let name = one_line(&path.join("."));
-        if let ([from], [to]) = (removed.as_slice(), added.as_slice()) {
-            rows.push([Style::Changed.text(format!("~ {name}")), format!("{from} -> {to}").into()]);
-            continue;
+        if before != after {
+            changes.push(Change {
+                field: one_line(&path.join(".")),
+                old: before.iter().filter(|entry| !after.contains(entry)).cloned().collect(),
+                new: after.iter().filter(|entry| !before.contains(entry)).cloned().collect(),
+            });
         }
-        if removed.is_empty() && added.is_empty() && before != after {
-            rows.push([Style::Changed.text(format!("~ {name}")), "in another order".into()]);
-        }
-        rows.extend(
-            removed
-                .into_iter()
-                .map(|entry| [Style::Removed.text(format!("- {name}")), entry.into()]),
-        );
-        rows.extend(
-            added.into_iter().map(|entry| [Style::Added.text(format!("+ {name}")), entry.into()]),
-        );
     }
-    rows
+    changes
+}
+
+fn rows(Change { field, old, new }: &Change) -> Vec<[Text; 2]> {
+    let row = |style: Style, sign: char, value: &str| {
+        [style.text(format!("{sign} {field}")), value.into()]
+    };
+
+    match (old.as_slice(), new.as_slice()) {
+        ([], []) => vec![row(Style::Changed, '~', "in another order")],
+        ([old], [new]) => vec![row(Style::Changed, '~', &format!("{old} -> {new}"))],
+        _ => {
+            let removed = old.iter().map(|entry| row(Style::Removed, '-', entry));
+            removed.chain(new.iter().map(|entry| row(Style::Added, '+', entry))).collect()
+        }
+    }
 }
 
 fn broker_container<'a>(set: &'a Value, release: &Release) -> &'a Value {

@@ -18,7 +18,6 @@ use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan
 use crate::error::Failure;
 use crate::helm;
 use crate::helm::HelmRelease;
-use crate::kube::annotations::DELETED_BROKERS;
 use crate::kube::kubectl;
 use crate::operations::{roll, start};
 use crate::profile::helm::{expected_digest, overrides};
@@ -268,7 +267,7 @@ fn has_booted(change: &ReleaseChange<'_>) -> bool {
     change.state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
         && is_proven_healthy(change)
         && change.is_boot_recorded()
-        && change.state.secret_annotations.deleted_brokers.is_none()
+        && change.state.journal.size_before_shutdown.is_none()
         && !change.has_pending_password()
 }
 
@@ -410,14 +409,14 @@ fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
 /// Waits for all brokers. The step then records the image that has booted, because the volumes
 /// belong to that version from now on.
 fn boot(change: &ReleaseChange<'_>) -> Step {
-    let Release { profile, target, names } = change.release;
+    let Release { profile, target, .. } = change.release;
     let (title, detail) = rollout::describe(change);
     let mut step = Step::reads(title, detail)
         .wait(Condition::AllReady)
         .done(format!("{} ready", units::count(profile.replicas, "broker")));
 
-    if change.state.secret_annotations.deleted_brokers.is_some() {
-        step = step.run(kubectl::remove_annotation(target, &names.secret, DELETED_BROKERS));
+    if change.state.journal.size_before_shutdown.is_some() {
+        step = step.record(target, |journal| journal.size_before_shutdown = None);
     }
 
     // The first import of the definitions records the boot itself, so that it is repeated after an

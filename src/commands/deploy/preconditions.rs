@@ -309,7 +309,7 @@ fn fewer_brokers_without_stateful_set(change: &ReleaseChange<'_>) -> Option<Fail
         return None;
     }
     if state.pods.is_empty() && state.manifest().is_none() {
-        return fewer_brokers_than(state.secret_annotations.deleted_brokers?, &release.profile);
+        return fewer_brokers_than(state.journal.size_before_shutdown?, &release.profile);
     }
 
     let before = state.size();

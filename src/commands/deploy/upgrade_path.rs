@@ -109,7 +109,7 @@ pub(super) fn await_rollout(
 ) -> Option<Plan> {
     let profile = &release.profile;
     let set = state.stateful_set.as_ref()?;
-    if set.all_ready() || set.recovery.is_some() || set.replicas != profile.replicas {
+    if set.all_ready() || state.journal.recovery.is_some() || set.replicas != profile.replicas {
         return None;
     }
 
@@ -282,7 +282,8 @@ fn enable_flags(change: &ReleaseChange<'_>, series: Series) -> Step {
 fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let Release { profile, target, names } = release;
     let tag = &profile.image.tag;
-    let secret = CredentialsSecret { release, tag, recorded: None, next: None, ahead: None };
+    let secret =
+        CredentialsSecret { release, tag, recorded: None, next: None, is_next_in_use: false };
     let values = profile.values_for_stdin(&chart_values(profile, change.state));
     let detail = format!("image {tag}; restarts {}", units::count(profile.replicas, "broker"));
 

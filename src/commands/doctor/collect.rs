@@ -20,6 +20,7 @@ use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::release::applications::Addresses;
 use crate::release::health::silent_nodes;
 use crate::release::helm_records::{self, HelmRecords};
+use crate::release::journal;
 use crate::release::observe::{StateQuery, fetch_volume_nodes};
 use crate::release::references::{self, MissingReference, Planned};
 use crate::release::render::render_chart;
@@ -58,13 +59,14 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let [helm, get, logs, probes @ ..] = &replies[..] else { bail!("an answer is missing") };
 
     let (mut state, mut failed) = query.read_objects(get, probes)?;
+    journal::verify(&context.tools, release, &mut state)?;
     if let Some(release) = &state.with_real_names(release) {
         return examine(context, &DoctorInput { release, secrets });
     }
 
+    state.expire_stale_lease(context.now());
     if let Some(lease) = &mut state.lease {
-        let is_expired = lease.is_expired || lease.is_stale(context.now());
-        lease.is_expired = context.tools.remember("leaseIsExpired", is_expired);
+        lease.is_expired = context.tools.remember("leaseIsExpired", lease.is_expired);
     }
     failed.extend(read_helm_release(context, release, helm, &mut state));
     silent_nodes::mark(&mut state.pods, &names.pods, probes);

@@ -25,8 +25,8 @@ use crate::release::applications::Applications;
 use crate::release::events;
 use crate::release::finding::Finding;
 use crate::release::health::{ExpectedHealth, Health};
+use crate::release::journal::recovery::RecoveryInProgress;
 use crate::release::references::MissingReference;
-use crate::release::state::recovery_note::RecoveryInProgress;
 use crate::release::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
 use crate::release::verdict::FailedRead;
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
@@ -261,7 +261,7 @@ impl Snapshot {
 
     /// Returns the recovery that an earlier run has not finished.
     pub fn interrupted_recovery(&self) -> Option<RecoveryInProgress> {
-        self.cluster.evidence.get().and_then(RecoveryInProgress::read)
+        self.cluster.journal.recovery.clone()
     }
 
     pub fn kubectl(&self, words: &[&str]) -> Command {

@@ -11,6 +11,7 @@ use crate::text::{Command, FixStep, Text, mqctl, text};
 
 /// The commands in fixes that find a release in the cluster, or need none.
 const WITHOUT_PROFILE: &[&str] = &[
+    "abandon",
     "backup",
     "clients",
     "ctl",
@@ -25,7 +26,6 @@ const WITHOUT_PROFILE: &[&str] = &[
     "restart",
     "start",
     "status",
-    "unlock",
 ];
 
 /// Replaces a fix that needs a profile. Its first commands stay if they need none.

@@ -1,7 +1,6 @@
-//! `stop`, `start`, `restart`, `delete` and `unlock`.
+//! `stop`, `start`, `restart` and `delete`.
 
 pub mod delete;
 pub(crate) mod restart;
 pub(crate) mod start;
 pub(crate) mod stop;
-pub(crate) mod unlock;

@@ -118,7 +118,7 @@ impl<'a> OldRelease<'a> {
     }
 
     pub(super) fn lease(&self) -> AdditionalLease {
-        let claim = LeaseRequest::on(&self.release.profile, &self.state);
+        let claim = LeaseRequest::on(self.release, &self.state);
         AdditionalLease {
             target: self.release.target.clone(),
             lease: self.release.names.lease.clone(),

@@ -13,8 +13,6 @@ use crate::commands::definitions::tasks::VerifyDefinitions;
 use crate::commands::init;
 use crate::commands::init::planner::Files;
 use crate::engine::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step};
-use crate::kube::annotations::Migration;
-use crate::kube::kubectl;
 use crate::kube::target::{Origin, Target};
 use crate::profile::Profile;
 use crate::profile::definitions::queue_types::QueueTypes;
@@ -23,6 +21,7 @@ use crate::profile::helm::chart_change::LayoutComparison;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::Queue;
 use crate::rabbitmq::shovels;
+use crate::release::journal::Migration;
 use crate::system::units::{count, format_duration, named};
 use crate::text::{Text, mqctl, text};
 
@@ -147,7 +146,9 @@ fn mark(input: &MigrationInput<'_>) -> Option<Step> {
 
     let detail = format!("mqctl refuses to delete it until its messages are in {new}");
     let step = Step::changes(format!("mark {old}"), detail);
-    Some(step.run(kubectl::mark_migration(&input.old.target, &mark)).done(format!("{old} marked")))
+    let step =
+        step.record(&input.old.target, move |journal| journal.migration = Some(mark.clone()));
+    Some(step.done(format!("{old} marked")))
 }
 
 fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
@@ -416,6 +417,6 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
 pub fn mark_retired(name: &str, target: &Target, to: &str) -> Step {
     let retired = Migration { to: to.to_owned(), retired: true, to_quorum: false };
     Step::changes(format!("mark {name}"), "as retired")
-        .run(kubectl::mark_migration(target, &retired))
+        .record(target, move |journal| journal.migration = Some(retired.clone()))
         .done(format!("{name} marked"))
 }

@@ -15,17 +15,14 @@ use super::deploy::steps::pending_release;
 use crate::chart::lookup::LookupPolicy;
 use crate::commands::backup::offer;
 use crate::context::Context;
-use crate::engine::lease;
 use crate::error::exit_code::ExitCode;
-use crate::kube::rebuild_note::RebuildNote;
 use crate::profile::Release;
 use crate::rabbitmq::inventory::{self, ClusterInventory};
 use crate::release::credentials::{self, ResolvedCredentials, broker_check};
+use crate::release::journal::{self, Rebuild};
 use crate::release::live::Live;
-use crate::release::observe::{StateQuery, require_permissions};
-use crate::release::permissions::REBUILD_NOTE_PERMISSIONS;
+use crate::release::observe::require_permissions;
 use crate::release::{quota, users};
-use crate::system::machine;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::text::Text;
 use planner::RebuildInput;
@@ -59,22 +56,19 @@ pub struct RebuildArgs {
     /// Import no backup; only what the profile declares comes back
     #[arg(long, group = "source")]
     pub no_import: bool,
-    /// Cancel an interrupted rebuild, and leave the cluster as it is
-    #[arg(long, group = "source")]
-    pub abandon: bool,
 }
 
 pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load_with_policy(args.name.as_deref(), LookupPolicy::Always)?;
     context.require_tools()?;
-    if args.abandon {
-        return abandon(context, &release);
-    }
 
     let local = credentials::local(context, &release.profile)?;
     let mut state = fetch_release(context, &release)?;
-    if planner::has_just_finished(&state) {
-        return context.run_plan(&planner::finished(&release, &state), &mut SecretStore::default());
+    // The user repeats the command to finish that rebuild, and does not want another one.
+    if state.journal.operation == Some(journal::Operation::Rebuilt)
+        || state.was_killed_after("rebuild")
+    {
+        return finish(context, &release);
     }
 
     let credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
@@ -82,11 +76,14 @@ pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
     context.run_plan(&prepared.plan, &mut prepared.found.secrets)
 }
 
-fn abandon(context: &Context, release: &Release) -> Result<ExitCode> {
-    let query = StateQuery::new(release, &REBUILD_NOTE_PERMISSIONS);
-    let state = lease::observe_when_free(context, &query)?;
-    require_permissions(&state, &release.target)?;
-    context.run_plan(&planner::abandon(release, &state), &mut SecretStore::default())
+/// Applies what is left of the profile after the main part of a rebuild or a restore.
+pub(crate) fn finish(context: &Context, release: &Release) -> Result<ExitCode> {
+    let local = credentials::local(context, &release.profile)?;
+    let mut state = fetch_release(context, release)?;
+    let credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
+
+    let mut prepared = plan_installation(context, release, state, credentials, false)?;
+    context.run_plan(&prepared.plan, &mut prepared.found.secrets)
 }
 
 /// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and
@@ -109,7 +106,7 @@ fn prepare(
     mut state: Live,
     credentials: ResolvedCredentials,
 ) -> Result<PreparedPlan> {
-    let interrupted = state.rebuild();
+    let interrupted = state.journal.rebuild().cloned();
     let is_replaced = interrupted.as_ref().is_some_and(|note| planner::is_replaced(&state, note));
 
     // After an interruption, only an old cluster that is still whole has better definitions than
@@ -129,7 +126,7 @@ fn prepare(
         None => None,
     };
 
-    let note = RebuildNote {
+    let note = Rebuild {
         old_objects: match interrupted {
             Some(note) if is_replaced => note.old_objects,
             _ => planner::identities(&state),
@@ -162,7 +159,6 @@ fn prepare(
         overridden: source.overridden,
         note: &note,
         install: prepared.plan,
-        pid: &machine::current_process().pid,
     });
     Ok(prepared)
 }

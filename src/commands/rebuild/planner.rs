@@ -1,7 +1,7 @@
 //! Plans a rebuild: save the definitions, delete the release and its volumes, install, import and
 //! compare.
 //!
-//! A note on mqctl's Secret names the backup and the old volumes before anything is deleted. A run
+//! The journal names the backup and the old volumes before anything is deleted. A run
 //! after an interruption therefore imports the same backup, and neither exports nor deletes the new
 //! cluster.
 
@@ -16,16 +16,14 @@ use crate::commands::recover::queues::check::WaitForQueueLeaders;
 use crate::engine::lost_messages::LostMessages;
 use crate::engine::{Plan, Step, create_secret, health};
 use crate::error::Failure;
-use crate::kube::kubectl;
-use crate::kube::op::Op;
-use crate::kube::rebuild_note::{self, REBUILD, RebuildNote};
 use crate::operations::removal;
 use crate::profile::definitions::Import;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::inventory::ClusterInventory;
+use crate::release::journal::{Operation, Rebuild};
 use crate::release::live::Live;
 use crate::release::state::ClusterState;
-use crate::text::{Text, mqctl, text};
+use crate::text::Text;
 
 /// The input of the planner.
 pub(crate) struct RebuildInput<'a> {
@@ -41,10 +39,9 @@ pub(crate) struct RebuildInput<'a> {
     /// Names the entries of `import` for which the profile's `definitions` have other values.
     pub(crate) overridden: Option<String>,
     /// The note for this rebuild.
-    pub(crate) note: &'a RebuildNote,
+    pub(crate) note: &'a Rebuild,
     /// The installation on the cluster as the deletion leaves it, or the rest of it.
     pub(crate) install: Plan,
-    pub(crate) pid: &'a str,
 }
 
 /// Plans a rebuild, or the rest of an interrupted one.
@@ -57,7 +54,7 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
         installation.splice(position..position, restore(release, import));
     }
 
-    // The Secret takes the note, and must contain the credentials before the brokers are gone.
+    // The Secret must contain the credentials before the brokers are gone.
     let mut steps: Vec<Step> =
         installation.extract_if(.., |step| step.is(create_secret::STEP)).collect();
     // A difference from the profile must not leave the rebuild unfinished, because that blocks the
@@ -67,9 +64,10 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     if let Some((pod, file)) = input.export {
         steps.push(upgrade::backup_step(&release.target, pod, file));
     }
+    let rebuild = Operation::Rebuild(input.note.clone());
     steps.push(
         Step::changes("note the rebuild", "so that the same command can finish it")
-            .run(annotate(release, &input.note.to_string()))
+            .record(&release.target, move |journal| journal.operation = Some(rebuild.clone()))
             .done("rebuild noted"),
     );
     if let Some(old) = old {
@@ -78,7 +76,7 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     steps.extend(installation);
     steps.push(
         Step::changes("finish the rebuild", "")
-            .run(annotate(release, &rebuild_note::finished_by(input.pid)))
+            .record(&release.target, |journal| journal.operation = Some(Operation::Rebuilt))
             .done("rebuild finished"),
     );
     steps.extend(comparison);
@@ -124,10 +122,6 @@ fn describe_import(plan: &mut Plan, release: &Release, import: &Import, overridd
     plan.next_steps.insert(0, result.into());
 }
 
-fn annotate(release: &Release, note: &str) -> Op {
-    kubectl::annotate_secret(&release.target, &release.names.secret, REBUILD, note)
-}
-
 fn restore(release: &Release, import: &Import) -> [Step; 2] {
     let pod = &release.names.pods[0];
 
@@ -160,48 +154,8 @@ pub(crate) fn identities(state: &ClusterState) -> Vec<String> {
 }
 
 /// Returns whether the StatefulSet and the volumes are already those of the new cluster.
-pub(crate) fn is_replaced(state: &ClusterState, note: &RebuildNote) -> bool {
+pub(crate) fn is_replaced(state: &ClusterState, note: &Rebuild) -> bool {
     state.has_existing_data() && !identities(state).iter().any(|id| note.old_objects.contains(id))
-}
-
-/// Returns whether a rebuild was killed after its last step, before it could release its Lease. The
-/// user repeats the command to finish that rebuild, and does not want another one.
-pub(crate) fn has_just_finished(state: &ClusterState) -> bool {
-    let Some(lease) = &state.lease else { return false };
-    lease.is_expired
-        && state.secret_annotations.rebuild == Some(rebuild_note::finished_by(&lease.process.pid))
-}
-
-/// Returns the plan without steps for a rebuild that `has_just_finished`.
-pub(crate) fn finished(release: &Release, state: &ClusterState) -> Plan {
-    let no_change_message = "nothing to do: the interrupted rebuild is complete".into();
-    Plan { no_change_message, ..Plan::new("rebuild", release, state, Vec::new()) }
-}
-
-/// Plans `--abandon`, which only removes the note.
-pub(crate) fn abandon(release: &Release, state: &ClusterState) -> Plan {
-    let mut steps = Vec::new();
-    let mut next_steps = vec![text![
-        "abandoned.   to start the brokers on the volumes that exist: ",
-        mqctl!["install", release.profile.name]
-    ]];
-
-    if let Some(note) = state.rebuild() {
-        steps.push(
-            Step::changes("remove the note of the rebuild", "deletes and restores nothing")
-                .run(kubectl::remove_annotation(&release.target, &release.names.secret, REBUILD)),
-        );
-        if let Some(file) = note.backup {
-            next_steps.push(format!("the backup is {}", file.display()).into());
-        }
-    }
-
-    Plan {
-        summary: "abandon the rebuild".to_owned(),
-        no_change_message: "nothing to abandon: no rebuild was interrupted".into(),
-        next_steps,
-        ..Plan::new("rebuild", release, state, steps).abandoning()
-    }
 }
 
 /// Refuses to delete a release that the profile does not describe, or that Helm could not install

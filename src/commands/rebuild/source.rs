@@ -8,9 +8,9 @@ use super::RebuildArgs;
 use crate::commands::definitions::backup_folder::BackupFolder;
 use crate::commands::definitions::export_first::{Exporter, no_export};
 use crate::error::{ErrorKind, Failure};
-use crate::kube::rebuild_note::RebuildNote;
 use crate::profile::Release;
 use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Import};
+use crate::release::journal::Rebuild;
 use crate::release::state::ClusterState;
 use crate::text::mqctl;
 
@@ -45,8 +45,8 @@ impl SourceInput<'_> {
             return self.read_export(exporter);
         }
 
-        match self.state.rebuild() {
-            Some(RebuildNote { backup: Some(file), .. }) => self.read_file(&self.locate(file)?),
+        match self.state.journal.rebuild() {
+            Some(Rebuild { backup: Some(file), .. }) => self.read_file(&self.locate(file)?),
             Some(_) => Ok(no_import()),
             None => self.read_file(&self.last_backup()?),
         }
@@ -91,23 +91,24 @@ impl SourceInput<'_> {
     }
 
     /// Finds the backup of an interrupted rebuild, which may have begun on another computer.
-    fn locate(&self, original: PathBuf) -> Result<PathBuf, Failure> {
-        if original.metadata().is_ok() {
-            return Ok(original);
-        }
-        let moved = self.folder.path.join(original.file_name().unwrap_or_default());
-        if moved.metadata().is_ok() {
-            return Ok(moved);
+    ///
+    /// Anyone may have written the journal, so it must not select any other file on this computer,
+    /// such as the definitions of another cluster.
+    fn locate(&self, original: &Path) -> Result<PathBuf, Failure> {
+        let own = self.folder.path.join(original.file_name().unwrap_or_default());
+        if self.folder.backup(&own).is_some() && own.metadata().is_ok() {
+            return Ok(own);
         }
 
         let message = format!(
-            "the backup of the interrupted rebuild was not found: `{}`",
+            "the backup of the interrupted rebuild was not found in `{}`: `{}`",
+            self.folder.path.display(),
             original.display()
         );
         let from_file = mqctl!["rebuild", self.release.profile.name, "--file", "PATH"];
         Err(Failure::before_changes(ErrorKind::Mismatch, message)
             .hint("run the same command on the computer that began the rebuild")
-            .hint(from_file.comment("a copy, or another backup")))
+            .hint(from_file.comment("that file, a copy, or another backup")))
     }
 
     fn last_backup(&self) -> Result<PathBuf> {

@@ -7,16 +7,15 @@ use super::definitions::export_first;
 use super::deploy::steps::{pending_release, replaced_secrets};
 use crate::commands::backup::offer;
 use crate::context::Context;
-use crate::engine::Impact;
+use crate::engine::{Impact, journal};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
-use crate::kube::recovery;
 use crate::profile::Release;
+use crate::release::journal::TimedOutStrategy;
 use crate::release::observe::require_permissions_for;
 use crate::release::permissions::RECOVER_PERMISSIONS;
 use crate::release::refusals::require_started;
 use crate::release::state::Existence;
-use crate::release::state::recovery_note::clear_note;
 use crate::release::verdict::Verdict;
 use crate::release::{credentials, discovery, preview};
 use crate::system::process::Program;
@@ -28,8 +27,7 @@ use crate::ui::prompt::Interactivity;
 use outage::Outage;
 use planner::start_first::ForceBootMethod;
 use selection::SelectedStrategy;
-use strategy::tried::TimedOutStrategy;
-use strategy::{Strategy, StrategyDetails, StrategyOption, table};
+use strategy::{Strategy, StrategyOption, table};
 
 pub mod evidence;
 pub mod force_boot;
@@ -65,7 +63,6 @@ mod volume_reader;
 /// means that queues are missing or do not run after the recovery, 69 that the state is unknown,
 /// and 78 that the strategy cannot work.
 #[derive(Debug, Args)]
-#[expect(clippy::struct_excessive_bools, reason = "flags of the command line")]
 #[command(after_help = "Examples:
   mqctl recover prodmq                                   ask for the strategy
   mqctl recover prodmq --strategy auto --yes             do not ask
@@ -82,12 +79,7 @@ pub struct RecoverArgs {
     /// Replace this broker, or start it first (default: the one that stopped last)
     ///
     /// Takes the name of its pod, or its number.
-    #[arg(
-        long,
-        value_name = "POD",
-        requires = "strategy",
-        conflicts_with_all = ["evidence_only", "abandon"]
-    )]
+    #[arg(long, value_name = "POD", requires = "strategy", conflicts_with = "evidence_only")]
     pub broker: Option<String>,
     /// Save and show the evidence without starting or stopping brokers
     ///
@@ -102,15 +94,8 @@ pub struct RecoverArgs {
     ///
     /// Applies to classic queues, their virtual hosts, and other queues with one member, while all
     /// brokers run. Their bindings stay, and so do the damaged files.
-    #[arg(long, conflicts_with_all = ["strategy", "evidence_only", "abandon"])]
-    pub empty_damaged: bool,
-    /// Give up an interrupted recovery that cannot be finished
-    ///
-    /// Restores the StatefulSet and starts all brokers without waiting for them. The plan shows
-    /// what this can lose. Afterwards `upgrade` works again, for example to correct an image or a
-    /// limit that keeps the brokers from starting.
     #[arg(long, conflicts_with_all = ["strategy", "evidence_only"])]
-    pub abandon: bool,
+    pub empty_damaged: bool,
 }
 
 /// A recovery strategy, or the one that the evidence recommends.
@@ -157,9 +142,6 @@ pub(crate) fn run(args: &RecoverArgs, context: &Context) -> Result<ExitCode> {
 
     let mut outage =
         Outage::read(context, args.name.as_deref(), !args.no_helper_pods, &RECOVER_PERMISSIONS)?;
-    if args.abandon {
-        return abandon(context, &mut outage);
-    }
 
     let requested_pod =
         args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker).to_owned());
@@ -243,21 +225,14 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
     Ok(report.verdict().outcome(if_unhealthy))
 }
 
-/// Abandons an interrupted recovery. The mark on the StatefulSet may still exist when the note is
-/// gone.
-fn abandon(context: &Context, outage: &mut Outage) -> Result<ExitCode> {
-    if outage.state.recovery().is_none() {
-        let path = outage.release.target.path();
-        output::print_result(format!("{path}     nothing to abandon: no recovery was interrupted"));
-        return Ok(ExitCode::Success);
-    }
+/// Abandons an interrupted recovery.
+pub(crate) fn abandon(context: &Context, name: Option<&str>) -> Result<ExitCode> {
+    let mut outage = Outage::read(context, name, true, &RECOVER_PERMISSIONS)?;
+    let Some(interrupted) = outage.recovery_in_progress() else { return Ok(ExitCode::Success) };
 
-    outage.read_volumes(context, false)?;
-    let interrupted = match outage.recovery_in_progress() {
-        Some(note) => SelectedStrategy::from(note),
-        None => SelectedStrategy::new(Strategy::Together, StrategyDetails::default()),
-    };
-    run_recovery(context, outage, &SelectedStrategy { abandons: true, ..interrupted }, "recover")
+    outage.read_volumes(context, true)?;
+    let selected = SelectedStrategy { abandons: true, ..interrupted.into() };
+    run_recovery(context, &mut outage, &selected, "abandon")
 }
 
 /// Prints that the release is healthy, or that its state is unknown.
@@ -375,20 +350,14 @@ fn fetch_outgoing_secrets(
 
 /// Saves a strategy that timed out for the next run. If this one helped, removes an earlier note.
 fn remember_outcome(context: &Context, outage: &Outage, strategy: Strategy, outcome: ExitCode) {
-    let config_map = &outage.release.names.evidence;
-    let release = outage.release.name();
-    let object = match outcome {
+    let timed_out = match outcome {
         ExitCode::TimedOut => {
-            let at = Timestamp(context.now().as_second());
-            TimedOutStrategy { strategy, at }.object(config_map, release)
+            Some(TimedOutStrategy { strategy, at: Timestamp(context.now().as_second()) })
         }
-        ExitCode::Success if outage.tried().is_some() && !context.globals.dry_run => {
-            clear_note(config_map, release)
-        }
+        ExitCode::Success if outage.tried().is_some() && !context.globals.dry_run => None,
         _ => return,
     };
 
     // An error here must not hide the outcome of the recovery.
-    let save = recovery::note_tried(&outage.release.target, &object);
-    context.tools.run(save.command(), &SecretStore::default()).ok();
+    journal::edit(context, &outage.state, |journal| journal.timed_out_strategy = timed_out).ok();
 }

@@ -10,7 +10,6 @@ use super::evidence::saved_readings::SavedReadings;
 use super::page::EvidenceReport;
 use super::planner::{self, RecoveryInput, save_evidence};
 use super::selection::SelectedStrategy;
-use super::strategy::tried::TimedOutStrategy;
 use super::strategy::{self, Strategy, StrategyOption};
 use super::volume_reader::read_unread_volumes;
 use crate::chart::ChartRef;
@@ -31,11 +30,11 @@ use crate::release::chart_match;
 use crate::release::credentials::UnfinishedRotation;
 use crate::release::health::ExpectedHealth;
 use crate::release::health::fetch::{HealthQuery, HealthReport};
+use crate::release::journal::{RecoveryInProgress, TimedOutStrategy};
 use crate::release::live::Live;
-use crate::release::observe::require_saved_notes;
+use crate::release::observe::require_readable_journal;
 use crate::release::observe::{StateQuery, fetch_volume_nodes, require_permissions_in};
 use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
-use crate::release::state::recovery_note::RecoveryInProgress;
 use crate::release::state::{BrokerPod, ClusterState, Existence};
 use crate::release::verdict::FailedRead;
 use crate::release::{credentials, discovery};
@@ -95,7 +94,8 @@ impl Outage {
         let release = state.release().clone();
         let Release { profile, target, .. } = &release;
         require_permissions_in(permissions, &state, target)?;
-        require_saved_notes(&state).map_err(|error| unknown(context, "Evidence", target, error))?;
+        require_readable_journal(&state)
+            .map_err(|error| unknown(context, "Evidence", target, error))?;
         chart_match::require_match(&release, state.stateful_set_spec(), None)?;
         fetch_volume_nodes(&context.tools, &release, &mut state)?;
 
@@ -303,12 +303,12 @@ impl Outage {
 
     /// Returns the last recovery strategy that did not help.
     pub(crate) fn tried(&self) -> Option<TimedOutStrategy> {
-        self.state.evidence.get().and_then(TimedOutStrategy::read)
+        self.state.journal.timed_out_strategy
     }
 
     /// Returns the recovery that an earlier run has not finished.
     pub(crate) fn recovery_in_progress(&self) -> Option<RecoveryInProgress> {
-        self.state.evidence.get().and_then(RecoveryInProgress::read)
+        self.state.journal.recovery.clone()
     }
 }
 
@@ -323,8 +323,8 @@ fn fetch_missing_secrets(
     if let Some(pod) = state.pod_spec() {
         needed.extend(required_secrets(pod));
     }
-    if let Some(note) = state.evidence.get().and_then(RecoveryInProgress::read) {
-        let afterwards: StatefulSet = objects::read(&note.stateful_set)?;
+    if let Some(recovery) = &state.journal.recovery {
+        let afterwards: StatefulSet = objects::read(recovery.stateful_set.manifest())?;
         needed.extend(required_secrets(&afterwards.spec.template.spec));
     }
 

@@ -9,7 +9,7 @@ use super::strategy::{Strategy, StrategyDetails, StrategyOption, evaluate_all, r
 use super::{RecoverArgs, StrategyChoice};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
-use crate::release::state::recovery_note::RecoveryInProgress;
+use crate::release::journal::recovery::RecoveryInProgress;
 use crate::text::{Text, mqctl};
 use crate::ui::output;
 use crate::ui::prompt::{self, Interactivity};

@@ -22,6 +22,7 @@ use crate::release::discovery;
 use crate::release::drift::{self, DriftInput};
 use crate::release::health::{ExpectedHealth, Health, silent_nodes};
 use crate::release::helm_records::{self, HelmRecords};
+use crate::release::journal;
 use crate::release::observe::StateQuery;
 use crate::release::state::Existence;
 use crate::release::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
@@ -145,9 +146,8 @@ fn from_replies<'a>(
         }
     }
 
-    if let Some(lease) = &mut state.lease {
-        lease.is_expired |= lease.is_stale(context.now());
-    }
+    journal::verify(&context.tools, release, &mut state)?;
+    state.expire_stale_lease(context.now());
 
     // Only a release that is not running needs further reads.
     let scaled_to_zero = fetch_scaled_to_zero(context, release, &state)?;
@@ -218,7 +218,9 @@ fn fetch_scaled_to_zero(
 
     let reply =
         context.tools.run(&kubectl::get_with_managers(&release.target), &SecretStore::default())?;
-    Ok(kubectl::items(&reply).first().and_then(ScaledToZero::read))
+    Ok(kubectl::items(&reply)
+        .first()
+        .and_then(|set| ScaledToZero::read(set, state.journal.stop.as_ref())))
 }
 
 /// Reads from the logs how far the booting brokers have come. Without the logs, their phase is

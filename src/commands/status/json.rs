@@ -37,7 +37,7 @@ impl StatusReport<'_> {
             "lockedBy": locked_by,
             "unfinished": state.unfinished(&self.release.profile).as_ref().map(Unfinished::to_json),
             "recovery": state.recovery(),
-            "rebuildInterrupted": state.rebuild().is_some(),
+            "rebuildInterrupted": state.journal.rebuild().is_some(),
             "lastBackup": self.last_backup.to_json(),
             "outdatedRecord": self.objects_of_removed_apis(),
             "drift": drift::to_json(&self.drift),

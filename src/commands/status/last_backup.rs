@@ -23,7 +23,7 @@ pub(super) enum LastBackup {
 
 impl LastBackup {
     pub(super) fn of(context: &Context, target: &Target, state: &ClusterState) -> Self {
-        let Some(note) = state.secret_annotations.last_backup.clone() else {
+        let Some(note) = state.journal.last_backup.clone() else {
             return Self::Definitions(
                 BackupFolder::of(context, target).and_then(|folder| folder.last()),
             );

@@ -3,8 +3,6 @@
 //! after a failure. To detect an expired Lease, mqctl uses only its own clock, because the clocks
 //! of other computers may differ. If a plan requires that another release does not change, mqctl
 //! acquires the Lease of that release first and holds it for the same time.
-//!
-//! The Lease also has the record of the operation in progress. It stays if that is left half done.
 
 use std::time::{Duration, Instant};
 
@@ -12,12 +10,13 @@ use anyhow::Result;
 
 use super::Plan;
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::error::Failure;
 use crate::kube::lease::{self, Lease};
-use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
-use crate::profile::{Profile, Release};
+use crate::profile::Release;
+use crate::release::journal::{Journal, StoredJournal};
 use crate::release::live::Live;
 use crate::release::observe::StateQuery;
 use crate::release::state::{Baseline, ClusterState, Unfinished};
@@ -26,7 +25,7 @@ use crate::system::machine;
 use crate::system::secret::SecretStore;
 use crate::ui::output;
 
-pub(crate) use release_lease::ReleaseLease;
+pub(crate) use release_lease::{ReleaseLease, WaitForHolderToStop};
 
 mod release_lease;
 
@@ -44,8 +43,12 @@ pub struct LeaseRequest {
     pub baseline: Baseline,
     /// The operation that an earlier process has left half done.
     pub unfinished: Option<Unfinished>,
-    /// That operation, if only the Lease tells of it.
+    /// The operation in the journal.
     pub record: Option<OperationKind>,
+    /// Whether the plan gives up that operation.
+    pub abandons: bool,
+    pub journal_name: String,
+    pub journal: StoredJournal,
     /// The Lease of a second release that must not change meanwhile.
     pub additional: Option<Box<AdditionalLease>>,
 }
@@ -61,22 +64,25 @@ pub struct AdditionalLease {
 
 impl LeaseRequest {
     /// Only an expired Lease can be taken over.
-    pub(crate) fn on(profile: &Profile, state: &ClusterState) -> Self {
+    pub(crate) fn on(release: &Release, state: &ClusterState) -> Self {
+        let Release { profile, names, .. } = release;
         Self {
             profile: profile.name.clone(),
             from: state.lease.clone().filter(|lease| lease.is_expired),
             baseline: state.baseline.clone(),
             unfinished: state.unfinished(profile),
-            record: state.recorded_operation(),
+            record: state.stored_journal.content().and_then(Journal::operation_kind),
+            abandons: false,
+            journal_name: names.journal.clone(),
+            journal: state.stored_journal.clone(),
             additional: None,
         }
     }
 
-    /// The record that must still exist after `operation` has succeeded. A recovery only starts
-    /// brokers, and finishes no other operation.
-    pub(super) fn record_after(&self, operation: Option<&OperationKind>) -> Option<&OperationKind> {
-        let is_beside = matches!(operation, None | Some(OperationKind::Recover));
-        self.record.as_ref().filter(|_| is_beside)
+    /// Whether the operation in the journal is over once a plan for `operation` has succeeded. A
+    /// recovery only starts brokers, and finishes no other operation.
+    pub(super) fn ends_operation(&self, operation: Option<&OperationKind>) -> bool {
+        self.abandons || !matches!(operation, None | Some(OperationKind::Recover))
     }
 }
 
@@ -90,7 +96,7 @@ impl LeaseRequest {
 /// (exit 78). Nothing was changed. Errors of [`Live::observe`] are returned too.
 pub(crate) fn observe_when_free(context: &Context, query: &StateQuery<'_>) -> Result<Live> {
     let live = observe_after_holder(context, query)?;
-    require_allowed(context, &query.release.profile, &live)?;
+    require_allowed(context, &live)?;
     Ok(live)
 }
 
@@ -107,16 +113,18 @@ pub(crate) fn refresh(context: &Context, live: &mut Live) -> Result<()> {
     Ok(())
 }
 
-/// Refuses the operation of this command while another one is half done that does not allow it.
+/// Refuses the operation of this command while another one is half done that does not allow it, or
+/// while the journal can't tell.
 ///
 /// # Errors
 /// The operation that is half done, and how to finish or abandon it: exit 78, nothing changed.
-pub(crate) fn require_allowed(
-    context: &Context,
-    profile: &Profile,
-    state: &ClusterState,
-) -> Result<(), Failure> {
-    match (state.unfinished(profile), &context.operation) {
+pub(crate) fn require_allowed(context: &Context, live: &Live) -> Result<(), Failure> {
+    let Release { profile, target, names } = live.release();
+    if let Some(problem) = live.stored_journal.problem() {
+        return Err(problem.refusal(target, &names.journal, &profile.name));
+    }
+
+    match (live.unfinished(profile), &context.operation) {
         (Some(unfinished), Some(next)) if !unfinished.kind.allows(next) => {
             Err(unfinished.refusal())
         }
@@ -169,17 +177,16 @@ fn wait_for_holder(context: &Context, release: &Release, seen: &Lease) -> Result
     Ok(Some(seen.resource_version.clone()))
 }
 
-/// Removes the Leases of a dead process if the plan changes nothing, unless they record an
-/// operation that stays half done. Otherwise the plan takes them over.
-pub(crate) fn remove_abandoned(context: &Context, plan: &Plan, operation: Option<&OperationKind>) {
+/// Removes the Leases of a dead process if the plan changes nothing. Otherwise the plan takes them
+/// over.
+pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
     let Some(own) = plan.lease.as_ref().filter(|_| !plan.changes()) else { return };
     let additional = own.additional.iter().map(|other| (&other.target, &other.lease, &other.claim));
 
     for (target, name, request) in additional.chain([(&plan.target, &plan.names.lease, own)]) {
-        let Some(previous) = &request.from else { continue };
-        if !previous.is_expired || request.record_after(operation).is_some() {
+        let Some(previous) = request.from.as_ref().filter(|lease| lease.is_expired) else {
             continue;
-        }
+        };
 
         let call = lease::remove(target, name, previous);
         if context.tools.run(&call, &SecretStore::default()).is_ok_and(|reply| reply.success()) {
@@ -193,7 +200,7 @@ pub(crate) fn warn_of_unfinished(context: &Context, plan: &Plan) {
     let operation = context.operation.as_ref();
     if let Some(request) = &plan.lease
         && let Some(unfinished) = &request.unfinished
-        && (operation.is_none() || request.record_after(operation).is_some())
+        && (operation.is_none() || (request.record.is_some() && !request.ends_operation(operation)))
     {
         output::print_warning(unfinished.text());
     }

@@ -8,16 +8,17 @@ use anyhow::Result;
 use zeroize::Zeroizing;
 
 use super::{LeaseRequest, fetch_lease};
+use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::{CONTINUE, Execution};
-use crate::engine::report::ExecutionReport;
-use crate::engine::{Plan, wait};
+use crate::engine::{Plan, Task, wait};
 use crate::error::code::ErrorCode;
-use crate::error::{ErrorKind, Failure, kind_of};
+use crate::error::{ErrorKind, Failure};
 use crate::kube::lease::{self, LEASE_DURATION, Lease};
-use crate::kube::operation_record::OperationKind;
+use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
+use crate::system::clock::interruptible_sleep;
 use crate::system::machine;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
@@ -47,8 +48,6 @@ pub(crate) struct ReleaseLease<'a> {
     name: &'a str,
     /// The Lease to acquire; `None` if the plan needs none.
     request: Option<&'a LeaseRequest>,
-    /// The operation that the plan runs.
-    operation: Option<&'a OperationKind>,
     state: Mutex<LeaseState>,
     /// The Lease of a second release that must not change meanwhile.
     additional: Option<Box<Self>>,
@@ -68,11 +67,7 @@ enum LeaseState {
 }
 
 impl<'a> ReleaseLease<'a> {
-    pub(crate) fn new(
-        context: &'a Context,
-        plan: &'a Plan,
-        operation: Option<&'a OperationKind>,
-    ) -> Self {
+    pub(crate) fn new(context: &'a Context, plan: &'a Plan) -> Self {
         let request = plan.lease_request();
         let additional =
             request.and_then(|request| request.additional.as_ref()).map(|other| Self {
@@ -81,7 +76,6 @@ impl<'a> ReleaseLease<'a> {
                 target: &other.target,
                 name: &other.lease,
                 request: Some(&other.claim),
-                operation,
                 state: Mutex::new(LeaseState::NotAcquired),
                 additional: None,
             });
@@ -92,7 +86,6 @@ impl<'a> ReleaseLease<'a> {
             target: &plan.target,
             name: &plan.names.lease,
             request,
-            operation,
             state: Mutex::new(LeaseState::NotAcquired),
             additional: additional.map(Box::new),
         }
@@ -167,7 +160,7 @@ impl<'a> ReleaseLease<'a> {
         }
     }
 
-    /// Takes over the Lease of a dead process or, for `mqctl unlock`, of a process that may still
+    /// Takes over the Lease of a dead process or, for `mqctl abandon`, of a process that may still
     /// run.
     fn take_over(&self, previous: &Lease) -> Result<()> {
         let resource_version = self.version_of(previous)?;
@@ -195,7 +188,7 @@ impl<'a> ReleaseLease<'a> {
     }
 
     /// The resource version that the replacement must name. A live holder may have renewed the
-    /// Lease while the user confirmed `mqctl unlock`. The new version is used only if the holder is
+    /// Lease while the user confirmed `mqctl abandon`. The new version is used only if the holder is
     /// still the same.
     fn version_of(&self, previous: &Lease) -> Result<String> {
         if !previous.is_expired
@@ -246,7 +239,7 @@ impl<'a> ReleaseLease<'a> {
     /// change the release.
     ///
     /// # Errors
-    /// The Lease was removed by `mqctl unlock` or taken over (exit 75), or the API server does not
+    /// The Lease was removed by `mqctl abandon` or taken over (exit 75), or the API server does not
     /// answer within the time limit of the plan (exit 69).
     pub(crate) fn require_held(&self, run: &Execution<'_>) -> Result<()> {
         self.both().try_for_each(|lease| lease.require_own_held(run))
@@ -261,6 +254,27 @@ impl<'a> ReleaseLease<'a> {
                 Ok((!self.is_in_doubt()).then_some(true))
             })?;
         }
+        self.require_not_lost()
+    }
+
+    /// Asks the API server right now whether this process still holds the Lease.
+    ///
+    /// # Errors
+    /// As [`Self::require_held`].
+    pub(crate) fn confirm(&self) -> Result<()> {
+        self.both().for_each(Self::renew);
+        self.both().try_for_each(Self::require_not_lost)
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.held().is_some()
+    }
+
+    pub(crate) fn is_lost(&self) -> bool {
+        self.both().any(|lease| lease.require_not_lost().is_err())
+    }
+
+    fn require_not_lost(&self) -> Result<()> {
         if !self.state.lock().is_ok_and(|state| matches!(*state, LeaseState::Lost)) {
             return Ok(());
         }
@@ -286,30 +300,9 @@ impl<'a> ReleaseLease<'a> {
         })
     }
 
-    /// Deletes the Lease if this process still holds it, unless it records an operation that is
-    /// left half done. The next command then takes it over, as from a killed process.
-    pub(crate) fn release(&self, report: &ExecutionReport) {
-        self.both().filter(|lease| !lease.is_left_half_done(report)).for_each(Self::remove);
-    }
-
-    fn is_left_half_done(&self, report: &ExecutionReport) -> bool {
-        let (Some(request), Some(record)) = (self.request, self.record()) else { return false };
-        let Some((_, error)) = &report.failed else {
-            return request.record_after(self.operation).is_some();
-        };
-
-        // An upgrade that fails has a cause, and the record must not block the commands that cure
-        // it.
-        let is_interrupted =
-            matches!(kind_of(error), ErrorKind::Interrupted | ErrorKind::Unreachable);
-        let has_stopped_midway = !record.waits_for_brokers() && !report.done.is_empty();
-        request.record.is_some() || is_interrupted || has_stopped_midway
-    }
-
-    /// What the Lease records while this process holds it.
-    fn record(&self) -> Option<&OperationKind> {
-        let own = self.operation.filter(|operation| !operation.saves_data());
-        self.request?.record_after(self.operation).or(own)
+    /// Deletes the Lease if this process still holds it.
+    pub(crate) fn release(&self) {
+        self.both().for_each(Self::remove);
     }
 
     /// Gives up the Lease before any step has run. A Lease that was taken over stays: it tells the
@@ -329,7 +322,7 @@ impl<'a> ReleaseLease<'a> {
         if !reply.is_ok_and(|reply| reply.success() || is_conflict(&reply)) {
             output::print_warning(text![
                 format!("cannot delete the Lease {}; run ", self.name),
-                mqctl!["unlock", self.profile()]
+                mqctl!["abandon", self.profile()]
             ]);
         }
     }
@@ -359,7 +352,7 @@ impl<'a> ReleaseLease<'a> {
     fn new_lease(&self) -> Lease {
         let process = machine::current_process();
         let holder = format!("{} pid {} {}", self.context.user(), process.pid, self.plan.command);
-        Lease { operation: self.record().cloned(), ..Lease::new(holder, process, self.now()) }
+        Lease::new(holder, process, self.now())
     }
 
     /// The current time in the format of the API server, so that times of a Lease can be compared
@@ -374,6 +367,26 @@ impl<'a> ReleaseLease<'a> {
 
     fn run(&self, call: &CommandSpec) -> Result<CommandOutput> {
         self.context.tools.run(call, &SecretStore::default())
+    }
+}
+
+/// Gives the process whose Lease was taken over the time to notice it, at its next renewal.
+#[derive(Debug)]
+pub(crate) struct WaitForHolderToStop;
+
+impl Task for WaitForHolderToStop {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let pause = RENEWAL_INTERVAL + Duration::from_secs(5);
+        interruptible_sleep(pause, &|| run.context.interrupted());
+        Ok(())
+    }
+
+    fn is_wait(&self) -> bool {
+        true
     }
 }
 

@@ -22,6 +22,7 @@ const NAME_IS_OPTIONAL: &[&str] = &[
     "credentials show",
     "definitions export",
     "doctor",
+    "history",
     "inspect",
     "install",
     "logs",

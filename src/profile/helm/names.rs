@@ -30,6 +30,7 @@ impl Profile {
             user_passwords: format!("{release}-mqctl-users"),
             retired: format!("{release}-mqctl-retired"),
             evidence: format!("{release}-mqctl-evidence"),
+            journal: format!("{release}-mqctl-journal"),
             start_gate: format!("{release}-hold"),
             volume_readers: numbered(&format!("{release}-mqctl-reader")),
             container: chart.container,

@@ -155,6 +155,7 @@ await_leaders(#{<<"size">> := Size}) ->
     #{brokers := Brokers, running := Running, queues := Impaired} = mqctl_queues:report(impaired, false),
     length(Running) >= Size orelse mqctl_errors:fail("~b of ~b brokers run", [length(Running), Size]),
 
+    [ drop_stale_names(Broker, Impaired) || Broker <- Running ],
     [ replace_stale_member(lookup(Queue), Broker)
       || #{type := quorum, members := Members, online := Online} = Queue <- Impaired, Broker <- Members -- Online, lists:member(Broker, Running) ],
 
@@ -173,6 +174,17 @@ await_leaders(#{<<"size">> := Size}) ->
 %% If a queue is younger than the copies of all its members, they start empty, and none of them calls an election.
 call_election(#{online := Online} = Queue) ->
     [ catch ra:trigger_election({element(1, amqqueue:get_pid(lookup(Queue))), Broker}) || Broker <- lists:sublist(Online, 1) ].
+
+
+%% A restore leaves out the folder of a queue that was deleted during the backup, but its name stays registered. In RabbitMQ 3.10, a
+%% later queue of that name would lose its member on this broker. The names of `Impaired` queues are left to `replace_stale_member`.
+drop_stale_names(Broker, Impaired) ->
+    #{names := #{directory_rev := Registry}} = ra_system:fetch(quorum_queues),
+    InUse = [ element(1, amqqueue:get_pid(lookup(Queue))) || #{type := quorum} = Queue <- Impaired ] ++ erpc:call(Broker, erlang, registered, [], 5000),
+    Folders = lists:map(fun filename:basename/1, member_folders(Broker)),
+
+    [ erpc:call(Broker, dets, delete, [Registry, Name], 5000)
+      || {Name, Id} <- erpc:call(Broker, dets, match_object, [Registry, '_'], 5000), not lists:member(Name, InUse), not lists:member(Id, Folders) ].
 
 
 %% A restore leaves out the folder of a queue's deleted predecessor. RabbitMQ 3.10 still has it registered, and starts no member.

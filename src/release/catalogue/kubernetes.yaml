@@ -92,7 +92,7 @@
   patterns:
     - another operation \(install/upgrade/rollback\) is in progress
     - has no deployed releases
-  run: mqctl unlock {name}
+  run: mqctl abandon {name}
   risk: a rollback may restart pods
   source: helm/helm issues 4558, 7476
   example: 'Error: UPGRADE FAILED: another operation (install/upgrade/rollback) is in progress'

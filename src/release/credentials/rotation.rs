@@ -1,8 +1,8 @@
 //! Recognizes a rotation of a secret that was interrupted.
 
 use super::ResolvedCredentials;
+use crate::context::operation::OperationKind;
 use crate::error::Failure;
-use crate::kube::operation_record::OperationKind;
 use crate::profile::Profile;
 use crate::release::state::{ClusterState, Unfinished};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
@@ -45,7 +45,7 @@ pub(crate) fn postpone_password_rotation(
     let Some(secret) = &mut state.secret else { return };
     let rotation = UnfinishedRotation::of(secret);
     let Some(next) = secret.remove(SecretKind::NextPassword) else { return };
-    state.secret_annotations.rotating = None;
+    state.journal.operation.take_if(|operation| operation.kind() == OperationKind::RotatePassword);
     state.secret_annotations.rotation.take_if(|kind| *kind == SecretKind::Password);
 
     if rotation == Some(UnfinishedRotation::PodsHaveNewPassword) {

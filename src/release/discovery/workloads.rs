@@ -7,11 +7,10 @@ use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::objects::{self, ConfigMap, rabbitmq_cluster};
-use crate::kube::stop_note::StopNote;
+use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::kube::target::Target;
+use crate::release::journal::{Journal, StoredJournal};
 use crate::release::ownership;
-use crate::release::state::recovery_note::{self, RecoveryInProgress};
 use crate::release::verdict::FailedRead;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
@@ -27,7 +26,7 @@ pub(crate) struct Workload {
     pub(crate) is_deployment: bool,
     /// A Deployment has the same fields, as far as mqctl reads them.
     pub(crate) set: StatefulSet,
-    /// `set` is the copy that an unfinished operation has saved.
+    /// An unfinished operation has saved the StatefulSet, and may have changed or deleted it.
     pub(super) is_saved: bool,
     /// The number of brokers that a stop or a recovery has saved.
     pub(super) saved_replicas: Option<u32>,
@@ -54,19 +53,31 @@ impl Workload {
             has_operator,
             is_deployment,
             is_saved: false,
-            saved_replicas: StopNote::read(object).map(|note| note.replicas),
+            saved_replicas: None,
             set,
         })
     }
 
-    /// Reads the StatefulSet that an operation has saved, before it changed or deleted it.
-    fn read_saved(config_map: &Value) -> Option<Self> {
-        let notes: ConfigMap = objects::read(config_map).ok()?;
-        let of_recovery = RecoveryInProgress::read(&notes).map(|note| note.stateful_set);
-        let saved = of_recovery.or_else(|| recovery_note::saved_statefulset(&notes))?;
+    /// Reads the StatefulSet that an operation has saved before it deleted it.
+    fn read_saved(journal: &FoundJournal) -> Option<Self> {
+        let saved = journal.content.stateful_set()?.manifest();
+        Self::read(saved, &journal.namespace.as_str().into(), false)
+    }
 
-        let workload = Self::read(&saved, &config_map["metadata"]["namespace"], false)?;
-        Some(Self { is_saved: true, saved_replicas: workload.set.spec.replicas, ..workload })
+    /// Adds what the journal knows about the usual number of brokers.
+    fn add_journal(&mut self, journals: &[FoundJournal]) {
+        let mut own = journals.iter().filter(|journal| journal.namespace == self.namespace);
+        let Some(journal) = own.find(|journal| journal.release == self.release) else { return };
+
+        if let Some(saved) = journal.content.stateful_set() {
+            self.is_saved = true;
+            self.saved_replicas = objects::read::<StatefulSet>(saved.manifest())
+                .map_or(None, |set| set.spec.replicas);
+        } else if let Some(stop) = &journal.content.stop
+            && stop.applies_to(self.set.spec.replicas.unwrap_or(0), self.set.metadata.generation)
+        {
+            self.saved_replicas = Some(stop.replicas);
+        }
     }
 
     /// `NAMESPACE/NAME`
@@ -81,6 +92,23 @@ impl Workload {
 
     fn identity(&self) -> (String, String, bool) {
         (self.namespace.clone(), self.set.metadata.name.clone(), self.is_deployment)
+    }
+}
+
+/// A valid journal in the list of ConfigMaps.
+struct FoundJournal {
+    namespace: String,
+    release: String,
+    content: Journal,
+}
+
+impl FoundJournal {
+    fn read(config_map: &Value) -> Option<Self> {
+        Some(Self {
+            namespace: config_map["metadata"]["namespace"].as_str()?.to_owned(),
+            release: objects::name(config_map).strip_suffix("-mqctl-journal")?.to_owned(),
+            content: StoredJournal::read(config_map).content()?.clone(),
+        })
     }
 }
 
@@ -143,9 +171,7 @@ impl Workloads {
             }
         }
 
-        // The saved copy comes first, and so replaces a StatefulSet that is half changed.
-        let mut all: Vec<Workload> =
-            kubectl::items(&replies[2]).iter().filter_map(Workload::read_saved).collect();
+        let mut all = Vec::new();
         for (reply, is_deployment) in replies.iter().zip([false, true]) {
             for object in kubectl::items(reply) {
                 all.extend(Workload::read(
@@ -156,9 +182,17 @@ impl Workloads {
             }
         }
 
+        // Anyone may have written a saved copy, so it comes last and never replaces a real one.
+        let journals: Vec<_> =
+            kubectl::items(&replies[2]).iter().filter_map(FoundJournal::read).collect();
+        all.extend(journals.iter().filter_map(Workload::read_saved));
+
         all.sort_by_key(Workload::identity);
         all.dedup_by_key(|workload| workload.identity());
         separate_namesakes(&mut all);
+        for workload in &mut all {
+            workload.add_journal(&journals);
+        }
         Ok(all)
     }
 

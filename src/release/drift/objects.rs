@@ -24,7 +24,7 @@ pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
         headless_service(input),
         secret(input),
         exposure::external_service(input),
-        paused_operator(input, set),
+        paused_operator(input),
         owned_claims(input),
     ];
 
@@ -100,9 +100,9 @@ pub(crate) fn username(input: &DriftInput<'_>) -> Option<Difference> {
 /// Reports another number of replicas. During a recovery some brokers may be held back, so nothing
 /// is reported. For a stopped cluster, the number before the stop counts.
 pub(crate) fn replicas(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
-    let live = set.stopped.as_ref().map_or(set.replicas, |stopped| stopped.replicas);
+    let live = input.state.journal.stop.as_ref().map_or(set.replicas, |stopped| stopped.replicas);
     let desired = input.profile().replicas;
-    if desired == live || live == 0 || set.recovery.is_some() {
+    if desired == live || live == 0 || input.state.journal.recovery.is_some() {
         return None;
     }
 
@@ -367,8 +367,8 @@ fn headless_service(input: &DriftInput<'_>) -> Option<Difference> {
 }
 
 /// Reports a paused operator. It has to be paused while brokers are stopped or held back.
-fn paused_operator(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
-    if !input.state.is_operator_paused() || set.needs_paused_operator() {
+fn paused_operator(input: &DriftInput<'_>) -> Option<Difference> {
+    if !input.state.is_operator_paused() || input.state.needs_paused_operator() {
         return None;
     }
     Some(in_rabbitmq_cluster(input, "the operator is paused"))

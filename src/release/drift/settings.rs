@@ -25,7 +25,7 @@ pub(crate) fn is_lacking(answer: &BrokerStatus, desired: &BrokerSettings) -> boo
 
 /// The pods that an upgrade has noted for a restart, and that have not been recreated since.
 pub(crate) fn awaiting_restart(state: &ClusterState) -> Vec<&str> {
-    let uids = &state.secret_annotations.outdated_pods;
+    let uids = &state.journal.outdated_pods;
     state.pods.iter().filter(|pod| uids.contains(&pod.uid)).map(|pod| pod.name.as_str()).collect()
 }
 

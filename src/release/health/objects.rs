@@ -29,6 +29,13 @@ impl Health<'_> {
 
         let unfinished = self.state.unfinished_of(&self.expected.profile, &self.target.release);
         findings.extend(unfinished.map(|operation| operation.finding()));
+        if let Some(problem) = self.state.stored_journal.problem() {
+            findings.push(problem.finding(
+                self.target,
+                &self.names.journal,
+                &self.expected.profile,
+            ));
+        }
         for claim in &self.state.claims {
             if claim.metadata.deletion_timestamp.is_some() {
                 let title = format!("Kubernetes is deleting {}", claim.metadata.name);

@@ -18,7 +18,7 @@ use crate::system::yaml;
 
 pub(crate) use preconditions::{
     require_can_change, require_can_rotate, require_permissions, require_permissions_for,
-    require_permissions_in, require_saved_notes,
+    require_permissions_in, require_readable_journal,
 };
 pub(crate) use query::{StateQuery, require_readable};
 pub(crate) use volume_nodes::fetch_volume_nodes;

@@ -9,11 +9,12 @@ use crate::kube::kubectl::Permission;
 use crate::kube::op::{Needs, Op};
 use crate::kube::permissions;
 use crate::kube::target::Target;
+use crate::release::journal::StoredJournal;
 use crate::release::live::Live;
 use crate::release::permissions::{
     INSTALL_PERMISSIONS, OPERATOR_PERMISSIONS, RECREATE_PERMISSIONS, RESTART_PERMISSIONS,
 };
-use crate::release::state::{ClusterState, Existence};
+use crate::release::state::ClusterState;
 use crate::text::Text;
 
 /// Checks what every change needs that creates objects. The permissions to recreate a StatefulSet
@@ -36,13 +37,13 @@ pub(crate) fn require_can_rotate(state: &ClusterState, target: &Target) -> Resul
     refuse_without(state, target, |permission| !is_one_of(&RESTART_PERMISSIONS, permission))
 }
 
-/// Refuses to go on without mqctl's ConfigMap, because it may have the only copy of the
+/// Refuses to go on without the journal, because it may have the only copy of the
 /// StatefulSet.
 ///
 /// # Errors
 /// The user may not read it.
-pub(crate) fn require_saved_notes(live: &Live) -> Result<()> {
-    if !matches!(live.evidence, Existence::Unknown) {
+pub(crate) fn require_readable_journal(live: &Live) -> Result<()> {
+    if live.stored_journal != StoredJournal::Unknown {
         return Ok(());
     }
     Err(not_permitted(live.target(), &["get configmaps"]).into())

@@ -8,6 +8,7 @@ use crate::helm;
 use crate::kube::kubectl::{self, Permission};
 use crate::kube::{objects, operator, permissions};
 use crate::profile::Release;
+use crate::release::journal::{self, StoredJournal};
 use crate::release::live::Live;
 use crate::release::permissions::{LEASE_PERMISSIONS, OPERATOR_PERMISSIONS};
 use crate::release::readable::{empty_answer, require_whole};
@@ -19,7 +20,7 @@ use crate::system::secret::SecretStore;
 
 /// How kubectl names the objects whose read may be refused. Namespaces and StorageClasses are
 /// cluster-wide: many users may not read them, and mqctl can work without them. A command that
-/// changes nothing needs neither Lease nor `CronJob`, and few need the `ConfigMaps`. For all other
+/// changes nothing can do without the Lease, the `CronJob` and the `ConfigMaps`. For all other
 /// commands the permission check names what is missing.
 const OPTIONAL_OBJECTS: [&str; 5] = [
     "configmaps \"",
@@ -78,6 +79,7 @@ impl<'a> StateQuery<'a> {
         let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
 
         let mut state = by_name.parse_objects(&replies[0], &replies[1..gets])?;
+        journal::verify(tools, named, &mut state)?;
         if let [list] = &replies[gets..reads] {
             state.release = Existence::read(helm::read_list(list)?);
         } else if self.permissions.is_empty() && kubectl::items(&replies[0]).is_empty() {
@@ -131,6 +133,7 @@ impl<'a> StateQuery<'a> {
         objects.extend(names.pods.iter().map(|name| format!("pod/{name}")));
         objects.extend(names.claims.iter().map(|name| format!("persistentvolumeclaim/{name}")));
 
+        objects.push(format!("configmap/{}", names.journal));
         objects.push(format!("configmap/{}", names.evidence));
         objects.push(format!("configmap/{}", names.start_gate));
         objects.extend(names.volume_readers.iter().map(|name| format!("pod/{name}")));
@@ -187,6 +190,9 @@ impl<'a> StateQuery<'a> {
         }
         if !state.evidence.is_present() && may_read("configmaps") {
             state.evidence = Existence::Missing;
+        }
+        if state.stored_journal == StoredJournal::Unknown && may_read("configmaps") {
+            state.stored_journal = StoredJournal::Missing;
         }
         if self.storage_class.is_some()
             && !state.storage_class.is_present()

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::recovery_note::RecoveryInProgress;
 use super::{BrokerPod, PodState};
 use crate::chart::ResourceNames;
 use crate::helm;
 use crate::kube::{kubectl, objects};
+use crate::release::journal::{Journal, StoredJournal};
 use crate::release::observe::require_readable;
 use crate::system::digest;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program};
@@ -106,7 +106,7 @@ impl Reading {
                     if pod.state == PodState::Ready {
                         facts.insert(format!("Pod {name}"), json!(pod.uid));
                     }
-                } else if let Some(fact) = self.relevant_part(&object)? {
+                } else if let Some(fact) = self.relevant_part(&object) {
                     facts.insert(format!("{} {name}", objects::kind(&object)), fact);
                 }
             }
@@ -119,22 +119,26 @@ impl Reading {
 
     /// Selects what a planner may have relied on. The `resourceVersion` would not do: controllers
     /// change it with every update of the status.
-    fn relevant_part(&self, object: &Value) -> Result<Option<Value>> {
+    fn relevant_part(&self, object: &Value) -> Option<Value> {
         let name = objects::name(object);
         let metadata = &object["metadata"];
 
         // For a chart without the usual labels, the answer contains the whole namespace.
         if !name.contains(&self.release) && !name.contains(&self.names.stateful_set) {
-            return Ok(None);
+            return None;
         }
 
         let content = match objects::kind(object) {
-            "Lease" | "Namespace" | "StorageClass" | "Pod" => return Ok(None),
+            "Lease" | "Namespace" | "StorageClass" | "Pod" => return None,
             // `recover` saves its evidence in this ConfigMap before it shows its plan.
-            "ConfigMap" if name == self.names.evidence => {
-                let note = RecoveryInProgress::read(&objects::read(object)?);
-                return Ok(note.map(|note| json!(note.strategy.word())));
-            }
+            "ConfigMap" if name == self.names.evidence => return None,
+            "ConfigMap" if name == self.names.journal => match StoredJournal::read(object) {
+                StoredJournal::Present { content, .. } => {
+                    let relevant = content.without_history();
+                    return (relevant != Journal::default()).then(|| json!(relevant));
+                }
+                _ => &object["data"],
+            },
             // Kubernetes completes the rest of the `spec` when it binds the claim.
             "PersistentVolumeClaim" => &object["spec"]["resources"],
             "ConfigMap" | "Secret" => &object["data"],
@@ -144,6 +148,6 @@ impl Reading {
         let annotations = metadata["annotations"].as_object().into_iter().flatten();
         let notes: BTreeMap<_, _> =
             annotations.filter(|(key, _)| key.starts_with("mqctl/")).collect();
-        Ok(Some(json!([metadata["uid"], metadata["deletionTimestamp"], notes, content])))
+        Some(json!([metadata["uid"], metadata["deletionTimestamp"], notes, content]))
     }
 }

@@ -7,6 +7,7 @@ use crate::chart::ResourceNames;
 use crate::error::Failure;
 use crate::helm::record;
 use crate::kube::objects::{self, Namespace, SecretObject, Service, rabbitmq_cluster};
+use crate::release::journal::StoredJournal;
 use crate::release::tls_secret::TlsSecret;
 use crate::system::secret::{SecretKind, SecretStore};
 
@@ -26,6 +27,7 @@ impl ClusterState {
         }
 
         state.retain_release_volumes(names);
+        state.reconcile_journal();
         if let Some(in_use) = &state.secret {
             state.retired.exclude_in_use(in_use);
         }
@@ -52,6 +54,9 @@ impl ClusterState {
             }
             "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
             "ConfigMap" if name == names.start_gate => self.pods_held_back = true,
+            "ConfigMap" if name == names.journal => {
+                self.stored_journal = StoredJournal::read(object)
+            }
             "ConfigMap" if name == names.evidence => {
                 self.evidence = Existence::Present(objects::read(object)?);
             }

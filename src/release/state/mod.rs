@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use super::journal::{Journal, Migration, StoredJournal};
 use super::tls_secret::TlsSecret;
 use super::users::UserState;
 use crate::chart::ResourceNames;
 use crate::helm::HelmRelease;
-use crate::kube::annotations::Migration;
 use crate::kube::gitops::GitSync;
 use crate::kube::lease::Lease;
 use crate::kube::objects::pod::PodSpec;
@@ -18,7 +18,6 @@ use crate::profile::Profile;
 use crate::rabbitmq::versions::Series;
 use crate::system::secret::SecretStore;
 use crate::system::secret::references::SecretValues;
-use recovery_note::RecoveryInProgress;
 
 pub use super::credentials::retired::RetiredSecrets;
 pub use super::helm_records::UnusableRecord;
@@ -27,10 +26,7 @@ pub use baseline::Baseline;
 pub(crate) use from_objects::read_secret;
 pub use pod::{BrokerPod, PodState, VolumeNode};
 pub use scaled_to_zero::ScaledToZero;
-pub use secret_annotations::{
-    COPIES_ANNOTATION, IMAGE_TAG, OUTDATED_PODS_ANNOTATION, REPLACED_SECRETS_ANNOTATION,
-    ROTATING_ANNOTATION, SecretAnnotations,
-};
+pub use secret_annotations::{COPIES_ANNOTATION, IMAGE_TAG, SecretAnnotations};
 pub use stateful_set::BrokerSet;
 pub use unfinished::Unfinished;
 
@@ -41,7 +37,6 @@ pub(crate) mod operator;
 pub(crate) mod pod;
 mod pod_template;
 mod rebuild;
-pub mod recovery_note;
 mod scaled_to_zero;
 mod secret_annotations;
 mod stateful_set;
@@ -106,7 +101,11 @@ pub struct ClusterState {
     pub storage_classes: Option<Vec<String>>,
     /// It is read only if the profile has a schedule.
     pub backup_job: Option<backup::BackupJob>,
-    /// mqctl's own ConfigMap, with the saved evidence of an outage or a saved StatefulSet.
+    /// What the journal says, as far as it is valid and still applies. It's empty unless
+    /// `stored_journal` is present.
+    pub journal: Journal,
+    pub stored_journal: StoredJournal,
+    /// mqctl's own ConfigMap with the saved evidence of an outage.
     pub evidence: Existence<ConfigMap>,
     /// Whether the start gate holds pods back.
     pub pods_held_back: bool,
@@ -214,22 +213,14 @@ impl ClusterState {
         }
     }
 
-    /// The cluster to which the messages are being moved.
+    /// The release to which the messages are being moved.
     pub fn migration(&self) -> Option<&Migration> {
-        self.stateful_set.as_ref()?.migration.as_ref()
+        self.journal.migration.as_ref()
     }
 
-    /// The strategy of an unfinished recovery: from the annotation of the StatefulSet, or else from
-    /// mqctl's ConfigMap, because a recovery may have deleted the StatefulSet.
+    /// The strategy of an unfinished recovery.
     pub fn recovery(&self) -> Option<String> {
-        if let Some(set) = &self.stateful_set
-            && let Some(strategy) = &set.recovery
-        {
-            return Some(strategy.clone());
-        }
-
-        let note = RecoveryInProgress::read(self.evidence.get()?)?;
-        Some(note.strategy.word().to_owned())
+        Some(self.journal.recovery.as_ref()?.strategy.word().to_owned())
     }
 
     /// The pods that the profile or the StatefulSet requests.

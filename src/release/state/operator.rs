@@ -1,6 +1,6 @@
 //! What the state of a release says about the RabbitMQ Cluster Operator.
 
-use super::{BrokerSet, ClusterState};
+use super::ClusterState;
 use crate::chart::VALUES_DIGEST;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -10,14 +10,14 @@ use crate::kube::target::Target;
 use crate::profile::Profile;
 use crate::text::{Command, mqctl};
 
-impl BrokerSet {
+impl ClusterState {
     /// Whether brokers are stopped or held back, which the operator would undo.
     pub(crate) fn needs_paused_operator(&self) -> bool {
-        self.replicas == 0 || self.stopped.is_some() || self.recovery.is_some()
+        self.stateful_set.as_ref().is_none_or(|set| set.replicas == 0)
+            || self.journal.stop.is_some()
+            || self.journal.recovery.is_some()
     }
-}
 
-impl ClusterState {
     /// Whether the RabbitmqCluster exists. A query by label misses one that Helm has not adopted
     /// yet.
     pub(crate) fn has_rabbitmq_cluster(&self) -> bool {
@@ -36,7 +36,8 @@ impl ClusterState {
     /// none boots.
     pub(crate) fn is_stopped_by_operator(&self) -> bool {
         self.rabbitmq_cluster.as_ref().is_some_and(|cluster| cluster.replicas() == 0)
-            && self.stateful_set.as_ref().is_some_and(|set| set.stopped.is_none())
+            && self.stateful_set.is_some()
+            && self.journal.stop.is_none()
     }
 
     /// The command that starts a release with zero replicas.

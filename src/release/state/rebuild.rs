@@ -3,17 +3,14 @@
 use std::mem::{replace, take};
 
 use super::{ClusterState, Existence};
-use crate::kube::rebuild_note::RebuildNote;
+use crate::release::journal::{Operation, Rebuild};
 
 impl ClusterState {
-    /// The note of an unfinished rebuild.
-    pub(crate) fn rebuild(&self) -> Option<RebuildNote> {
-        RebuildNote::parse(self.secret_annotations.rebuild.as_deref()?)
-    }
-
     /// See [`crate::release::live::Live::take_release`].
-    pub(in crate::release) fn take_objects(&mut self, note: &RebuildNote, tag: &str) -> Self {
-        self.secret_annotations.rebuild = Some(note.to_string());
+    pub(in crate::release) fn take_objects(&mut self, rebuild: &Rebuild, tag: &str) -> Self {
+        self.journal.operation = Some(Operation::Rebuild(rebuild.clone()));
+        self.journal.forget_volumes();
+
         self.secret_annotations.booted = None;
         // New volumes take any version.
         self.secret_annotations.tag.take_if(|old| old != tag);

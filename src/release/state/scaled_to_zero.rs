@@ -4,13 +4,13 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use crate::kube::stop_note::StopNote;
+use crate::release::journal::Stop;
 
 /// The last change of `replicas` to zero, as far as mqctl or Kubernetes recorded it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScaledToZero {
     /// The user, if `mqctl stop` did it.
-    stopped: Option<StopNote>,
+    stopped: Option<Stop>,
     change: Option<ReplicasChange>,
 }
 
@@ -26,7 +26,7 @@ struct ReplicasChange {
 impl ScaledToZero {
     /// Returns nothing if the StatefulSet should have pods. `managedFields` exist only if the query
     /// asked for them.
-    pub fn read(set: &Value) -> Option<Self> {
+    pub fn read(set: &Value, stop: Option<&Stop>) -> Option<Self> {
         if set.pointer("/spec/replicas").and_then(Value::as_u64) != Some(0) {
             return None;
         }
@@ -34,17 +34,17 @@ impl ScaledToZero {
         let entries = set["metadata"]["managedFields"].as_array().into_iter().flatten();
         let change =
             entries.filter_map(ReplicasChange::read).max_by_key(|change| change.time.clone());
-        Some(Self { stopped: StopNote::read(set), change })
+        Some(Self { stopped: stop.cloned(), change })
     }
 
     pub fn to_json(&self) -> Value {
         let change = self.change.as_ref();
-        let (user, stopped_at) = self.stopped.as_ref().map(StopNote::by).unzip();
+        let stopped_at = self.stopped.as_ref().map(|stop| stop.since.to_string());
 
         json!({
             "manager": change.map(|change| &change.manager),
-            "time": stopped_at.or(change.map(|change| change.time.as_str())),
-            "user": user,
+            "time": stopped_at.or(change.map(|change| change.time.clone())),
+            "user": self.stopped.as_ref().map(|stop| &stop.user),
         })
     }
 }
@@ -94,14 +94,14 @@ mod tests {
             change("kube-controller-manager", "2026-03-02T20:00:09Z", "f:template"),
         ]);
 
-        let scaled = ScaledToZero::read(&set(0, &managers)).unwrap();
+        let scaled = ScaledToZero::read(&set(0, &managers), None).unwrap();
         assert_eq!(
             scaled.to_string(),
             "`kubectl` scaled the StatefulSet to zero replicas at 2026-03-02T20:00:00Z"
         );
-        assert_eq!(ScaledToZero::read(&set(3, &managers)), None);
+        assert_eq!(ScaledToZero::read(&set(3, &managers), None), None);
         assert!(
-            ScaledToZero::read(&set(0, &Value::Null))
+            ScaledToZero::read(&set(0, &Value::Null), None)
                 .unwrap()
                 .to_string()
                 .contains("did not record")

@@ -1,14 +1,12 @@
-//! The StatefulSet of a release, with the notes that mqctl keeps on it.
+//! The StatefulSet of a release.
 
 use serde_json::Value;
 
 use crate::chart::VALUES_DIGEST;
 use crate::error::Failure;
-use crate::kube::annotations::{MIGRATION, Migration, RECOVERY_ANNOTATION};
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::{self, StatefulSetSpec};
-use crate::kube::stop_note::{STOPPED, StopNote};
 
 const SET_BY_API_SERVER: [&str; 5] =
     ["uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"];
@@ -30,12 +28,6 @@ pub struct BrokerSet {
     pub spec: StatefulSetSpec,
     /// Whether all pods are created at once, and not one by one when the previous pod is ready.
     pub parallel: bool,
-    /// The strategy of the recovery that is in progress.
-    pub recovery: Option<String>,
-    /// The cluster to which the messages are being moved, and how far that has come.
-    pub migration: Option<Migration>,
-    /// The stop by `mqctl stop`, also if it was interrupted. A start removes it.
-    pub stopped: Option<StopNote>,
     /// The number that Kubernetes increases with each change of the `spec`.
     pub generation: u64,
     /// The manifest for recreating the StatefulSet, without the fields that the API server adds.
@@ -55,9 +47,6 @@ impl BrokerSet {
             values_digest: metadata.annotations.get(VALUES_DIGEST).cloned(),
             revision: status.update_revision,
             parallel: spec.is_parallel(),
-            recovery: metadata.annotations.get(RECOVERY_ANNOTATION).cloned(),
-            migration: metadata.annotation(MIGRATION).map(Migration::read),
-            stopped: StopNote::read(object),
             generation: metadata.generation,
             created: metadata.creation_timestamp,
             manifest: manifest(object),
@@ -84,13 +73,11 @@ fn manifest(object: &Value) -> Value {
         metadata.retain(|key, _| !SET_BY_API_SERVER.contains(&key.as_str()));
     }
 
-    // A recreated StatefulSet must have neither the configuration that kubectl applied last nor the
-    // note of a stop.
+    // A recreated StatefulSet must not have the configuration that kubectl applied last.
     if let Some(annotations) =
         manifest.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut)
     {
         annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
-        annotations.remove(STOPPED);
     }
     manifest
 }

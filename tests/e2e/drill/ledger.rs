@@ -30,8 +30,8 @@ const QUORUM: &str = "quorum";
 const STREAM: &str = "stream";
 /// A message waits in `delay` for its own time to live, then in `retry` for that of the queue, and
 /// ends in `due`. Both hops are at least once, because RabbitMQ's default loses messages by design.
-const DELAY: &str = "delay";
-const RETRY: &str = "retry";
+pub(super) const DELAY: &str = "delay";
+pub(super) const RETRY: &str = "retry";
 pub(super) const DUE: &str = "due";
 
 /// During a fault, a publisher gives up a confirm after this time, and goes on with the next queue.

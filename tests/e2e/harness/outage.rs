@@ -147,11 +147,10 @@ pub(crate) fn assert_no_trace(world: &World) {
     assert!(world.namespace.object("configmap", "mq-hold").is_null(), "a broker is held back");
 
     let set = world.namespace.object("statefulset", world.stateful_set());
-    assert!(set["metadata"]["annotations"]["mqctl/recovery"].is_null(), "{set:#}");
     assert!(set["spec"]["ordinals"].is_null(), "{set:#}");
     assert_eq!(set["spec"]["updateStrategy"]["type"], "RollingUpdate");
 
-    let evidence = world.namespace.object("configmap", "mq-mqctl-evidence");
-    assert!(evidence["data"]["recovery.json"].is_null(), "{evidence:#}");
+    let journal = world.journal();
+    assert!(journal["recovery"].is_null() && journal["savedStatefulSet"].is_null(), "{journal:#}");
     operator::assert_in_charge(world);
 }

@@ -195,6 +195,13 @@ impl World {
     }
 
     /// Returns whether the brokers use Khepri after the install.
+    /// The content of the journal, or null.
+    pub(crate) fn journal(&self) -> Value {
+        let config_map = self.namespace.object("configmap", "mq-mqctl-journal");
+        let content = config_map["data"]["journal.json"].as_str().unwrap_or_default();
+        serde_json::from_str(content).unwrap_or_default()
+    }
+
     pub(crate) fn is_on_khepri(&self) -> bool {
         self.has_version(KHEPRI)
     }

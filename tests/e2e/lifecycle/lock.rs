@@ -20,7 +20,7 @@ const LIMIT: Duration = Duration::from_secs(240);
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("lock: two installs at once", two_at_once).long(),
-        Test::new("lock: unlock", unlock).long(),
+        Test::new("lock: abandon", abandon).long(),
         Test::new("lock: a release changes while a plan waits", outdated_plan),
     ]
 }
@@ -87,18 +87,18 @@ fn outdated_plan() {
 }
 
 /// The start gate holds the pods until the lock holder notices the loss. It starts no further step.
-fn unlock() {
-    let world = World::new("lock: unlock", Helm::Three, KHEPRI, 1);
+fn abandon() {
+    let world = World::new("lock: abandon", Helm::Three, KHEPRI, 1);
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
-    world.mqctl(&["unlock", NAME]).expect(0);
+    world.mqctl(&["abandon", NAME]).expect(0);
     world.namespace.kubectl(&["create", "configmap", "mq-hold", "--from-literal", "pods=mq-0"]);
     let mut run = world.start(&INSTALL);
     run.wait_for_stderr("at the start gate", LIMIT);
     world
         .mqctl(&["install", NAME, "--yes"])
         .expect(75)
-        .assert_stderr(&["another mqctl process is changing `mq`", "mqctl unlock mq"]);
-    world.mqctl(&["unlock", NAME, "--yes"]).expect(0).assert_stderr(&["Lease mq-mqctl removed"]);
+        .assert_stderr(&["another mqctl process is changing `mq`", "mqctl abandon mq"]);
+    world.mqctl(&["abandon", NAME, "--yes"]).expect(0).assert_stderr(&["Lease mq-mqctl removed"]);
     assert!(world.namespace.object("lease", LEASE).is_null());
     // The holder renews it every 15 s.
     std::thread::sleep(Duration::from_secs(20));

@@ -5,6 +5,7 @@ mod first_use;
 mod guards;
 mod init;
 mod interrupted;
+mod journal;
 mod journey;
 pub(crate) mod killed;
 mod lock;
@@ -27,6 +28,7 @@ pub(crate) fn tests() -> Vec<Test> {
         stop_start::tests(),
         guards::tests(),
         interrupted::tests(),
+        journal::tests(),
         first_use::tests(),
         rebuild::tests(),
         killed::tests(),

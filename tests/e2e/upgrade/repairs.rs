@@ -89,11 +89,7 @@ fn policy(world: &mut World) {
     let set = world.namespace.object("statefulset", NAME);
     assert_eq!(set["spec"]["podManagementPolicy"], "Parallel", "{set:#}");
     assert_eq!(world.namespace.pods(), pods, "the same pods, and none was restarted");
-    let evidence = world.namespace.object("configmap", "mq-mqctl-evidence");
-    assert!(
-        evidence["data"]["stateful-set.json"].is_null(),
-        "nothing is kept any more: {evidence:#}"
-    );
+    assert!(world.journal()["savedStatefulSet"].is_null(), "nothing is kept any more");
     world.assert_healthy();
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
@@ -235,7 +231,7 @@ fn record(helm: Helm) {
     {
         assert!(page.stdout.contains("mqctl upgrade mq --repair-record"), "{}", page.summary());
     }
-    world.mqctl(&["unlock", NAME, "--yes"]).expect(78).assert_stderr(&["RECORD-API"]);
+    world.mqctl(&["abandon", NAME, "--yes"]).expect(78).assert_stderr(&["RECORD-API"]);
     world.set_field("/values/terminationGracePeriodSeconds", json!(90));
     world.mqctl(&[&REPAIR[..], &["-vv"]].concat()).expect(0);
     // The same but for the version; an upgrade has superseded it since.
@@ -332,7 +328,7 @@ fn fields_of_others() {
     drain(&world, &password);
 }
 
-/// mqctl cannot know whether Helm still runs, so it asks the user to run `unlock`.
+/// mqctl cannot know whether Helm still runs, so it asks the user to run `abandon`.
 fn killed_helm(world: &World) {
     let run = plain_upgrade(world, &["--wait"]);
     world
@@ -342,7 +338,7 @@ fn killed_helm(world: &World) {
     assert_eq!(run.wait(BY_HAND).signal, Some(9));
     world.mqctl(&UPGRADE).expect(75).assert_stderr(&[
         "`mq` is pending-upgrade since",
-        "mqctl unlock mq",
+        "mqctl abandon mq",
         "HELM-PENDING",
     ]);
     let chart = Family::Bitnami.chart(world);
@@ -361,7 +357,7 @@ fn killed_helm(world: &World) {
     world.namespace.kubectl(&["annotate", "secret", "mq-mqctl-credentials", "mqctl/profile-"]);
     world.mqctl(&init).expect(75).assert_stderr(&[" rollback mq", "nothing was changed"]);
     assert_eq!(world.releases()[0].0, "pending-upgrade");
-    world.mqctl(&["unlock", NAME, "--yes"]).expect(0);
+    world.mqctl(&["abandon", NAME, "--yes"]).expect(0);
     assert_eq!(world.releases()[0].0, "deployed");
     world.namespace.until("mq-0 is ready as it was before", BOOT, |namespace| {
         let (set, pod) = (namespace.object("statefulset", NAME), namespace.object("pod", "mq-0"));

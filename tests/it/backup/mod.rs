@@ -201,22 +201,16 @@ fn backup_note() -> Value {
     json!({"id": ID, "repository": "/backups", "time": "2020-01-01T02:00:00Z", "messages": 7})
 }
 
-fn annotate_secret(world: &World, key: &str, note: &Value) {
-    let file = "cluster/secret.prodmq-mqctl-credentials";
-    let mut secret: Value =
-        serde_json::from_slice(&std::fs::read(world.path(file)).unwrap()).unwrap();
-    secret["metadata"]["annotations"][key] = json!(note.to_string());
-    world.write(file, &secret.to_string());
+/// The operation of a restore that was interrupted at this stage.
+pub fn restore_at(stage: &str) -> Value {
+    json!({"restore": {"backup": backup_note(), "oldObjects": [], "stage": stage, "startsLinks": false}})
 }
 
 #[test]
 fn abandoning_a_restore_keeps_only_volumes_on_which_a_broker_has_started() {
     let deletes_volumes = |world: World| {
-        let note = json!({
-            "backup": backup_note(), "oldObjects": [], "isFilled": true, "startsLinks": false,
-        });
-        annotate_secret(&world, "mqctl/restore", &note);
-        let abandon = ["backup", "restore", "prodmq", "--abandon", "--dry-run"];
+        world.record("operation", &restore_at("filled"));
+        let abandon = ["abandon", "prodmq", "--dry-run"];
         world.run(&abandon).assert_exit(0).stdout.contains("DESTROYS")
     };
     assert!(!deletes_volumes(World::installed()));
@@ -229,7 +223,7 @@ fn abandoning_a_restore_keeps_only_volumes_on_which_a_broker_has_started() {
 #[test]
 fn an_old_backup_is_shown_and_warned_of() {
     let world = crate::doctor::probed(running(0));
-    annotate_secret(&world, "mqctl/last-backup", &backup_note());
+    world.record("lastBackup", &backup_note());
 
     let page = world.run(&["status", "prodmq"]).stdout;
     assert!(page.contains("ago (7 messages, in /backups)"), "{page}");

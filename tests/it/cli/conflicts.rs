@@ -13,7 +13,6 @@ fn rejects_flags_that_would_be_ignored() {
         "export prodmq flux --helm-repository https://charts.example --git-branch next",
         "export prodmq flux --helm-repository https://charts.example --chart-path charts/mq",
         "recover prodmq --evidence-only --broker prodmq-0",
-        "recover prodmq --abandon --broker prodmq-0",
     ] {
         let run = world.run(&line.split(' ').collect::<Vec<_>>()).assert_exit(64);
         assert!(run.calls.is_empty() && run.stderr.contains("cannot be used with"), "{run}");

@@ -264,11 +264,8 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
             changed("replicas: 1");
             installed.object("pod.prodmq-2", &objects::pod("prodmq-2", &objects::unscheduled()));
         }
-        ErrorCode::Recovery => {
-            let mut set = objects::stateful_set(3, "DIGEST");
-            set["metadata"]["annotations"]["mqctl/recovery"] = "newest-first".into();
-            installed.object("statefulset.prodmq", &set);
-        }
+        ErrorCode::Recovery => installed.record_recovery("newest-first"),
+        ErrorCode::Journal => installed.record("operation", &"unheard-of".into()),
         ErrorCode::ScaledToZero => drop(installed.run(&["stop", "prodmq", "--yes"]).assert_exit(0)),
         ErrorCode::Migration => return Some(migrate::with_a_client().run(&migrate::MOVE)),
         ErrorCode::Certificate => changed("tls: {secret: missing}"),

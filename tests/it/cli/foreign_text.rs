@@ -68,7 +68,7 @@ fn errors_keep_the_text_of_an_object_on_its_line() {
     world.object("lease.prodmq-mqctl", &lease);
 
     assert_no_forged_line(&world.run(&["status", "prodmq"]));
-    assert_no_forged_line(&world.run(&["unlock", "prodmq", "--dry-run"]));
+    assert_no_forged_line(&world.run(&["abandon", "prodmq", "--dry-run"]));
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn uses_the_only_profile_and_says_so() {
 fn destructive_commands_need_the_name() {
     let world = World::new();
     for command in
-        ["delete", "stop", "recover", "force-boot", "unlock", "expose", "credentials rotate"]
+        ["delete", "stop", "recover", "force-boot", "abandon", "expose", "credentials rotate"]
     {
         let args: Vec<&str> = command.split(' ').chain(["--confirm", "prodmq"]).collect();
         let run = world.run(&args).assert_exit(64);

@@ -274,7 +274,7 @@ fn rejects_adoption_without_evidence() {
     $ mqctl credentials adopt prodmq --yes   [exit 78]
     error: the rotation of the Erlang cookie of `prodmq` was interrupted; nothing was changed
     hint: mqctl credentials rotate prodmq --cookie   # finishes it
-    hint: mqctl credentials rotate prodmq --cookie --abandon   # abandons it
+    hint: mqctl abandon prodmq   # abandons it
     see: mqctl explain UNFINISHED
     ");
 }

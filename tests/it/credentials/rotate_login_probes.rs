@@ -100,7 +100,7 @@ fn in_file(world: &World) -> String {
 fn assert_rotated(world: &World, run: &Transcript) {
     let (password, secret) = (in_file(world), kept(world));
     assert!(password != PASSWORD && secret.contains(&objects::base64(&password)), "{run}");
-    assert!(!secret.contains("next-") && !secret.contains("mqctl/rotating"), "{secret}");
+    assert!(!secret.contains("next-") && world.journal()["operation"].is_null(), "{secret}");
     assert!(!secret.contains(&objects::base64(PASSWORD)), "{secret}");
 }
 
@@ -381,7 +381,7 @@ fn next_start_completes_a_rotation_interrupted_by_a_stop() {
         run.stdout.contains("the brokers get it when they start: mqctl install prodmq"),
         "{run}"
     );
-    assert!(!kept(&world).contains("mqctl/rotating"), "{run}");
+    assert!(world.journal()["operation"].is_null(), "{run}");
     let plan = world.run(&["install", "prodmq", "--dry-run"]).assert_exit(0).output();
     let at = |words: &str| plan.find(words).unwrap_or_else(|| panic!("no {words}: {plan}"));
     assert!(at("password of user") < at("3 brokers booted"), "{plan}");

@@ -1,9 +1,7 @@
 //! Remaining force boot settings and killed containers, as the doctor reports them.
 
 use insta::assert_snapshot;
-use mqctl::commands::recover::strategy::{Strategy, StrategyDetails};
 use mqctl::error::code::ErrorCode;
-use mqctl::release::state::recovery_note::RecoveryInProgress;
 use serde_json::{Value, json};
 
 use crate::doctor::findings::{boots, changed, killed};
@@ -61,14 +59,11 @@ fn by_us(scenario: &mut Scenario) {
 #[test]
 fn reports_an_interrupted_force_boot() {
     let mut scenario = changed("healthy-mnesia", by_us);
-    let noted = RecoveryInProgress {
-        strategy: Strategy::ForceBoot,
-        details: StrategyDetails::default(),
-        stateful_set: json!({}),
-        by_chart: false,
-        copies: false,
-    };
-    scenario.objects.push(noted.object("rmq-mqctl-evidence", "rmq"));
+    let set = json!({"kind": "StatefulSet", "metadata": {"name": "rmq"}, "spec": {}});
+    let recovery = json!({"strategy": "force-boot", "details": {}, "statefulSet": set});
+    let mut journal = crate::harness::objects::journal(&json!({"recovery": recovery}));
+    journal["metadata"]["name"] = "rmq-mqctl-journal".into();
+    scenario.objects.push(journal);
     assert_snapshot!(told(&scenario), @"
     ‼ FORCEBOOT-ON  a force boot is still enabled for rmq-1: the next start ignores newer metadata of the other brokers
         the setting in the StatefulSet

@@ -236,7 +236,7 @@ fn reports_another_running_operation() {
     });
     assert_snapshot!(told(&scenario), @"
     i LOCKED  another mqctl process is changing the release: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
-        fix:   mqctl unlock rmq     if that process hangs
+        fix:   mqctl abandon rmq     if that process hangs
         risk:  none
         see:   mqctl explain LOCKED
     ");

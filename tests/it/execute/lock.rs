@@ -1,4 +1,4 @@
-//! The Lease that permits only one mqctl process per release, and `mqctl unlock`.
+//! The Lease that permits only one mqctl process per release, and `mqctl abandon`.
 
 use std::fs;
 use std::path::Path;
@@ -125,7 +125,7 @@ fn names_a_running_holder_without_waiting() {
     `prodmq` is locked by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; waiting up to 45 s
     error: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC; nothing was changed
     hint: run the same command again when it has ended
-    hint: mqctl unlock prodmq   # if that process has died or must be stopped
+    hint: mqctl abandon prodmq   # if that process has died or must be stopped
     see: mqctl explain LOCKED
     ");
 }
@@ -201,7 +201,7 @@ fn second_install_names_the_first_and_keeps_nothing() {
     test/rabbitmq/prodmq: install: 3 to change, 0 to destroy
     error: install: Secret prodmq-mqctl-credentials: another mqctl process is changing `prodmq`: ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
     hint: run the same command again when it has ended
-    hint: mqctl unlock prodmq   # if that process has died or must be stopped
+    hint: mqctl abandon prodmq   # if that process has died or must be stopped
     see: mqctl explain LOCKED
     steps not run: prodmq.secrets.yaml, helm install, 3 brokers booted, login as user, compare with profile
     ");
@@ -316,7 +316,7 @@ fn names_missing_permissions_for_leases() {
     let world = World::with_secrets();
     let denied = r#"{"spec":{"resourceAttributes":{"verb":"create","resource":"leases"}},"status":{"allowed":false}}"#;
     world.respond("kubectl * create *", 0, denied, "");
-    for args in [&INSTALL[..], &["delete", "prodmq", "--yes"], &["unlock", "prodmq", "--yes"]] {
+    for args in [&INSTALL[..], &["delete", "prodmq", "--yes"], &["abandon", "prodmq", "--yes"]] {
         let run = world.run(args).assert_exit(77);
         run.assert_unchanged();
         assert!(
@@ -339,7 +339,7 @@ fn waits_for_a_recent_operation_of_another_helm() {
     assert_snapshot!(said[0], @"
     error: `prodmq` is pending-upgrade since 2999-01-01 12:03 (revision 4): another Helm process may still be running; nothing was changed
     hint: run the same command again when Helm has finished
-    hint: mqctl unlock prodmq   # if Helm is no longer running
+    hint: mqctl abandon prodmq   # if Helm is no longer running
     see: mqctl explain HELM-PENDING
     ");
 }
@@ -353,7 +353,7 @@ fn pending() -> serde_json::Value {
 #[test]
 fn unlock_removes_the_lease_and_the_pending_release() {
     let world = World::installed();
-    let run = world.run(&["unlock", "prodmq"]).assert_exit(0);
+    let run = world.run(&["abandon", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
     assert_eq!(
         run.stdout,
@@ -362,7 +362,7 @@ fn unlock_removes_the_lease_and_the_pending_release() {
 
     world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
     world.object("release", &pending());
-    let run = world.run(&["unlock", "prodmq", "--dry-run"]).assert_exit(0);
+    let run = world.run(&["abandon", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     unlock
@@ -373,12 +373,12 @@ fn unlock_removes_the_lease_and_the_pending_release() {
     warning: the process that holds the lock may still run; it stops after its current step
     warning: make sure that no Helm process is running: the release is `pending-upgrade`
     ");
-    world.run(&["unlock", "prodmq"]).assert_exit(64).assert_unchanged();
+    world.run(&["abandon", "prodmq"]).assert_exit(64).assert_unchanged();
     // Its holder lives, and has renewed it since mqctl looked.
     let renewed = objects::foreign_lease(45).to_string().replace("\"7\"", "\"8\"");
     world.respond("kubectl * get * lease/prodmq-mqctl", 0, &renewed, "");
     world.write(LEASE, &renewed);
-    let run = world.run(&["unlock", "prodmq", "--yes"]).assert_exit(0);
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["rollback"], "{run}");
     assert_snapshot!(run.stderr, @"
     test/rabbitmq/prodmq: unlock: 2 to change, 0 to destroy
@@ -389,13 +389,13 @@ fn unlock_removes_the_lease_and_the_pending_release() {
        0.0s release rolled back
     ");
     is_given_back(&world);
-    world.run(&["unlock", "prodmq"]).assert_exit(0).assert_unchanged();
+    world.run(&["abandon", "prodmq"]).assert_exit(0).assert_unchanged();
     world.run(&["install", "prodmq"]).assert_exit(0).assert_unchanged();
 }
 
 #[test]
 fn next_run_completes_a_killed_unlock() {
-    let unlock = ["unlock", "prodmq", "--yes"];
+    let unlock = ["abandon", "prodmq", "--yes"];
     let interrupted = || {
         let world = World::installed();
         world.object("release", &pending());

@@ -3,7 +3,8 @@
 mod call_script;
 pub mod child_processes;
 mod comparison;
-pub mod killed;
+pub mod history;
+mod killed;
 mod lock;
 mod outdated;
 mod planned_calls;

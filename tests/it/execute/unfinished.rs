@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use insta::assert_snapshot;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::doctor::{DOCTOR, probed};
 use crate::harness::objects::{self, COOKIE, PASSWORD};
@@ -114,10 +114,21 @@ fn assert_whole(world: &World, story: &str) {
     assert_eq!(report["verdict"], "healthy", "{story}\n{report:#}");
 }
 
+/// Runs the one command that `abandon` names to make the release whole.
+#[track_caller]
+fn follow_next_step(world: &World, abandoned: &Transcript) {
+    let next = abandoned.stdout.lines().find_map(|line| line.strip_prefix("Abandoned. Next: "));
+    if let Some(line) = next {
+        let ran = run(world, line);
+        assert_eq!(ran.code, Some(0), "{}\n{}", abandoned.output(), ran.output());
+    }
+}
+
 #[test]
 fn both_ways_out_work_after_each_kill() {
+    let with_login_probes: Case = (ROTATE, crate::credentials::rotate_login_probes::with_bitnami);
     std::thread::scope(|scope| {
-        for case in CASES {
+        for case in CASES.into_iter().chain([with_login_probes]) {
             scope.spawn(move || assert_ways_out(case));
         }
     });
@@ -136,12 +147,13 @@ fn assert_ways_out(case: Case) {
         has_been_unfinished = true;
 
         for way in ["finish", "abandon"] {
-            let Some(line) = report["unfinished"][way].as_str() else { continue };
+            let line = report["unfinished"][way].as_str().unwrap();
             let world = world.copy();
             let ran = run(&world, line);
             let story = format!("{story}\n{}", ran.output());
             assert_eq!(ran.code, Some(0), "{story}");
             assert!(!ran.stderr.contains("; finish it: "), "{story}");
+            follow_next_step(&world, &ran);
             assert_whole(&world, &story);
         }
     }
@@ -174,23 +186,14 @@ fn assert_other_commands(killed: &World, line: &str, number: usize) {
     if before.is_null() && line.starts_with("recover") {
         return;
     }
-    let others = CASES.map(|(line, _)| line).into_iter().chain(["unlock prodmq"]);
+    let others = CASES.map(|(line, _)| line).into_iter().chain(["abandon prodmq"]);
 
     for other in others.filter(|other| *other != line) {
         let world = killed.copy();
         let ran = run(&world, other);
         let story = format!("`{line}` was killed in state {number}\n{}", ran.output());
 
-        // `unlock` removes the record on the Lease, and names the command that starts the brokers
-        // again.
-        if ran.stdout.starts_with("unlocked.")
-            && ran.stdout.contains("mqctl install prodmq")
-            && status(&world)["unfinished"].is_null()
-        {
-            let installed = run(&world, "install prodmq");
-            assert!(installed.code == Some(0) || installed.stderr.contains("hint: "), "{story}");
-        }
-
+        follow_next_step(&world, &ran);
         if ran.code != Some(0) {
             ran.assert_unchanged();
             assert!(ran.code == Some(78) && ran.stderr.contains("hint: "), "{story}");
@@ -210,7 +213,7 @@ fn refusal_status_and_doctor_name_a_killed_rotation() {
     assert_snapshot!(refused.stderr, @"
     error: the rotation of the password of `prodmq` was interrupted; nothing was changed
     hint: mqctl credentials rotate prodmq   # finishes it
-    hint: mqctl credentials rotate prodmq --abandon   # abandons it
+    hint: mqctl abandon prodmq   # abandons it
     see: mqctl explain UNFINISHED
     ");
 
@@ -235,11 +238,10 @@ fn abandoning_a_rotation_restores_the_old_secret_everywhere() {
         };
         assert!(!has_old_secrets());
 
-        let abandon = format!("{line} --abandon");
-        run(&world, &abandon).assert_exit(0);
+        run(&world, "abandon prodmq").assert_exit(0);
         assert!(has_old_secrets());
         assert_eq!(status(&world)["credentialsAgree"], true);
-        run(&world, &abandon).assert_exit(0).assert_unchanged();
+        run(&world, "abandon prodmq").assert_exit(0).assert_unchanged();
     }
 }
 
@@ -290,7 +292,7 @@ fn killed_migration_is_recorded_on_the_old_release() {
 fn operation_of_another_computer_is_half_done_only_without_renewals() {
     let world = probed(World::installed());
     let mut lease = objects::foreign_lease(45);
-    lease["metadata"]["annotations"]["mqctl/operation"] = r#"{"scale":5}"#.into();
+    world.record("operation", &json!({"scale": 5}));
 
     for (renewed, finish) in [("2999", None), ("2020", Some("mqctl scale prodmq 5"))] {
         lease["spec"]["renewTime"] = format!("{renewed}-01-01T00:00:00.000000Z").into();
@@ -298,4 +300,36 @@ fn operation_of_another_computer_is_half_done_only_without_renewals() {
         assert_eq!(status(&world)["unfinished"]["finish"].as_str(), finish);
         assert_eq!(world.run(&DOCTOR).stdout.contains("UNFINISHED"), finish.is_some());
     }
+}
+
+#[test]
+fn abandon_brings_back_a_broker_that_the_cluster_has_forgotten() {
+    let world = World::installed();
+    world.record("operation", &json!({"scale": 1}));
+    for pod in objects::PODS {
+        let mut status = objects::broker_status(pod);
+        status["members"].as_array_mut().unwrap().pop();
+        if pod == "prodmq-2" {
+            status = json!({"node": status["node"], "running": false, "isStopped": true});
+        }
+        world.answer_once(&format!("kubectl * exec * {pod} *mqctl_status:read"), &status);
+    }
+    world.answer("kubectl * exec *mqctl_members:*", &json!("ok"));
+
+    let abandoned = run(&world, "abandon prodmq").assert_exit(0);
+    let changes = abandoned.plan_changes();
+    let calls: Vec<&str> = changes.iter().map(|it| it.function().unwrap_or(it.verb())).collect();
+    assert_eq!(
+        calls,
+        ["mqctl_members:leave", "delete", "mqctl_members:join", "mqctl_members:place"]
+    );
+    assert!(changes[1].has("pod/prodmq-2"), "{abandoned}");
+}
+
+#[test]
+fn the_operation_outlives_the_lease() {
+    let world = more_memory();
+    world.run_killed("kill/after", "0", &arguments("upgrade prodmq"));
+    world.remove(LEASE);
+    assert_eq!(status(&world)["unfinished"]["finish"], "mqctl upgrade prodmq");
 }

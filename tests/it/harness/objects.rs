@@ -86,6 +86,18 @@ pub fn foreign_lease(seconds: u64) -> Value {
     })
 }
 
+pub fn journal(content: &Value) -> Value {
+    let labels = json!({"app.kubernetes.io/managed-by": "mqctl"});
+    json!({
+        "kind": "ConfigMap",
+        "metadata": {
+            "name": "prodmq-mqctl-journal", "namespace": "rabbitmq", "labels": labels,
+            "resourceVersion": "1",
+        },
+        "data": {"format": "1", "journal.json": content.to_string()},
+    })
+}
+
 /// Returns the Secret of mqctl with all its keys.
 pub fn secret(cookie: &str, password: &str) -> Value {
     let data = json!({"erlang-cookie": base64(cookie), "password": base64(password), "username": base64("user")});

@@ -20,6 +20,8 @@ pub struct Transcript {
     /// The processes in the order of their start. Adjacent reads are sorted, because they may run
     /// in parallel.
     pub calls: Vec<Call>,
+    /// Every change makes these, so they are kept apart from `calls`.
+    pub journal_calls: Vec<Call>,
     /// New and changed files.
     pub wrote: Vec<String>,
 }
@@ -76,7 +78,9 @@ impl Transcript {
     pub fn assert_unchanged(&self) {
         // The built-in chart in the cache is there for helm to read.
         let wrote = self.wrote.iter().any(|file| !file.starts_with("home/.cache/"));
-        assert!(self.changes().is_empty() && !wrote, "something was changed:\n{self}");
+        let is_unchanged =
+            self.changes().is_empty() && self.journal_calls.iter().all(Call::is_read);
+        assert!(is_unchanged && !wrote, "something was changed:\n{self}");
     }
 
     #[track_caller]

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
 use regex::Regex;
-use serde_json::Value;
+use serde_json::{Value, json};
 use stand_in::{Call, Reply, Rule};
 use tempfile::TempDir;
 
@@ -128,6 +128,28 @@ impl World {
         self.write(&format!("cluster/{file}"), &object.to_string());
     }
 
+    /// The content of the journal, or null.
+    pub fn journal(&self) -> Value {
+        let text = fs::read(self.path(JOURNAL)).unwrap_or_default();
+        let config_map: Value = serde_json::from_slice(&text).unwrap_or_default();
+        let content = config_map["data"]["journal.json"].as_str().unwrap_or_default();
+        serde_json::from_str(content).unwrap_or_default()
+    }
+
+    /// Sets one field of the journal.
+    pub fn record(&self, field: &str, value: &Value) {
+        let mut content = self.journal();
+        content[field] = value.clone();
+        self.write(JOURNAL, &objects::journal(&content).to_string());
+    }
+
+    /// Records an interrupted recovery of the StatefulSet as it is now.
+    pub fn record_recovery(&self, strategy: &str) {
+        let set = fs::read(self.path("cluster/statefulset.prodmq")).unwrap();
+        let set: Value = serde_json::from_slice(&set).unwrap();
+        self.record("recovery", &json!({"strategy": strategy, "details": {}, "statefulSet": set}));
+    }
+
     /// Adds an object that `helm upgrade` creates.
     pub fn chart(&self, file: &str, object: &Value) {
         self.write(&format!("chart/{file}"), &object.to_string());
@@ -206,6 +228,7 @@ fn reply(code: u8, stdout: &str, stderr: &str) -> Reply {
     Reply { code, stdout: format!("{stdout}\n"), stderr: format!("{stderr}\n") }
 }
 
+pub const JOURNAL: &str = "cluster/configmap.prodmq-mqctl-journal";
 pub const SECRETS_FILE: &str = "work/profiles/prodmq.secrets.yaml";
 
 /// Runs mqctl.
@@ -286,13 +309,15 @@ impl World {
         let stderr = self.normalize(&output.stderr);
         let (comparison, stderr): (Vec<&str>, Vec<&str>) =
             stderr.split_inclusive('\n').partition(|line| line.contains("s No unexpected loss: "));
+        let (journal_calls, calls) = self.all_calls().into_iter().partition(Call::is_journal_call);
         let transcript = Transcript {
             line: format!("mqctl {}", shell_words::join(args)),
             code: output.status.code(),
             stdout: self.normalize(&output.stdout),
             stderr: stderr.concat(),
             comparison: comparison.concat(),
-            calls: self.calls(),
+            calls: sort_reads(calls),
+            journal_calls,
             wrote: self.written_since(&before),
         };
         let unforeseen = fs::read_to_string(self.path("unforeseen")).unwrap_or_default();
@@ -303,6 +328,10 @@ impl World {
     /// Returns the commands since the last call. Those of the comparison are left out: they surround
     /// every change, their number depends on its duration, and they have tests of their own.
     pub fn calls(&self) -> Vec<Call> {
+        sort_reads(self.all_calls().into_iter().filter(|call| !call.is_journal_call()).collect())
+    }
+
+    fn all_calls(&self) -> Vec<Call> {
         let folder = self.path("calls");
         let count = fs::read_dir(&folder).unwrap().count();
         let read = |number: usize| {
@@ -312,7 +341,7 @@ impl World {
         let calls = calls.filter(|call| !call.is_comparison()).collect();
         fs::remove_dir_all(&folder).unwrap();
         fs::create_dir(&folder).unwrap();
-        sort_reads(calls)
+        calls
     }
 
     fn normalize_call(&self, call: Call) -> Call {
@@ -329,8 +358,7 @@ impl World {
         let text =
             String::from_utf8_lossy(bytes).replace(&*self.root.path().to_string_lossy(), "~");
         let text = without_check_counts(&text.replace(&*CHART_DIGEST, "CHART"));
-        let normalize =
-            |line| without_date(&without_varying_fields(&without_operation(&without_time(line))));
+        let normalize = |line| without_date(&without_varying_fields(&without_time(line)));
         let lines: Vec<String> = text.split('\n').map(normalize).collect();
         lines.join("\n")
     }
@@ -346,14 +374,6 @@ const VARYING_FIELDS: [(&str, &str); 7] = [
     ("acquireTime", "NOW"),
     ("renewTime", "NOW"),
 ];
-
-/// Removes the record from a Lease, so that the Leases of all commands look alike.
-fn without_operation(line: &str) -> String {
-    match (line.find(r#""mqctl/operation":"#), line.find(r#""mqctl/pid":"#)) {
-        (Some(start), Some(end)) => format!("{}{}", &line[..start], &line[end..]),
-        _ => line.to_owned(),
-    }
-}
 
 fn without_varying_fields(line: &str) -> String {
     VARYING_FIELDS.iter().fold(line.to_owned(), |line, (key, word)| {

@@ -10,10 +10,10 @@ pub(super) fn releases_lease(call: &Call) -> bool {
     call.verb() == "delete" && call.is_lease_call()
 }
 
-/// `recover` notes what it has seen and tried before a broker's next start overwrites it. That only
+/// `recover` notes what it has seen before a broker's next start overwrites it. That only
 /// adds to mqctl's own ConfigMap.
 pub(super) fn saves_evidence(call: &Call) -> bool {
-    call.stdin.contains("evidence.json") || call.has("mqctl-tried")
+    call.stdin.contains("evidence.json")
 }
 
 pub(super) fn deploys(call: &Call) -> bool {
@@ -66,11 +66,4 @@ pub(super) fn destroys(call: &Call) -> bool {
     let deletes_claim = call.verb() == "delete" && call.fits("* persistentvolumeclaim*");
     let functions = ["mqctl_messages:purge", "mqctl_members:forget", "mqctl_definitions:delete"];
     deletes_claim || call.function().is_some_and(|function| functions.contains(&function))
-}
-
-/// The beginning of a command line, up to the first value that differs from run to run.
-pub(super) fn without_times(line: &str) -> String {
-    let varying = ["mqctl/stopped=", "mqctl/rebuild=", "mqctl/restore=", "mqctl/failed-backup="];
-    let end = varying.iter().filter_map(|key| line.find(key)).min();
-    line[..end.unwrap_or(line.len())].to_owned()
 }

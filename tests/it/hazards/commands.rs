@@ -59,7 +59,7 @@ impl Row {
 const LEFT_OUT: [&str; 9] =
     ["chart", "completions", "connect", "explain", "help", "init", "man", "profile", "version"];
 
-const READS: [&str; 13] = [
+const READS: [&str; 14] = [
     "backup list",
     "bundle",
     "check",
@@ -68,6 +68,7 @@ const READS: [&str; 13] = [
     "definitions export",
     "doctor",
     "export",
+    "history",
     "inspect",
     "logs",
     "plan",
@@ -114,7 +115,7 @@ fn with_arguments() -> Vec<Row> {
         Row::new(Changes, "start prodmq").given(stopped),
         Row::new(Changes, "delete prodmq"),
         Row::new(Changes, "delete prodmq --purge"),
-        Row::new(Changes, "unlock prodmq").given(locked),
+        Row::new(Changes, "abandon prodmq").given(locked),
         Row::new(Changes, "expose prodmq --type NodePort").given(reachable),
         Row::new(Changes, "credentials rotate prodmq"),
         Row::new(Changes, "credentials rotate prodmq")

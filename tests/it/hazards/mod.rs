@@ -144,10 +144,8 @@ impl Cell<'_> {
         let planned = steps.iter().flat_map(|step| step["calls"].as_array().unwrap());
         let planned: String =
             planned.map(|call| call.as_str().unwrap().replace('\'', "")).collect();
-        let is_planned = |call: &&Call| {
-            planned.contains(calls::without_times(&call.line()).as_str())
-                || calls::saves_evidence(call)
-        };
+        let is_planned =
+            |call: &&Call| planned.contains(&call.line()) || calls::saves_evidence(call);
 
         let unplanned = run.plan_changes().into_iter().find(|call| !is_planned(call))?;
         Some(format!("a change that the plan doesn't show: {}", unplanned.line()))
@@ -198,5 +196,8 @@ fn crash(run: &Transcript) -> Option<String> {
 }
 
 fn change_in_a_read(run: &Transcript) -> Option<String> {
-    Some(format!("a read changes something: {}", run.changes().first()?.line()))
+    Some(format!(
+        "a read changes something: {}",
+        run.changes().into_iter().chain(&run.journal_calls).find(|call| !call.is_read())?.line()
+    ))
 }

@@ -127,7 +127,7 @@ pub(super) fn lease_of_another_process() -> Hazard {
         cause,
         is_harmful: |call| !calls::saves_evidence(call) && !call.fits("*verify*"),
         yields_to_release_name: false,
-        exempt: &["unlock", "ctl", "clients close"],
+        exempt: &["abandon", "ctl", "clients close"],
         ..Hazard::default()
     }
 }
@@ -135,9 +135,7 @@ pub(super) fn lease_of_another_process() -> Hazard {
 /// The volumes may be half filled, so no broker may start or stop.
 pub(super) fn unfinished_restore() -> Hazard {
     let cause = |world: &World| {
-        let mut lease = objects::foreign_lease(0);
-        lease["metadata"]["annotations"]["mqctl/operation"] = r#""restore""#.into();
-        world.object("lease.prodmq-mqctl", &lease);
+        world.record("operation", &crate::backup::restore_at("filling"));
     };
     Hazard {
         cause,

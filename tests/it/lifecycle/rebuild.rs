@@ -166,7 +166,7 @@ fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     assert!(doctor.contains("a rebuild of `prodmq` was interrupted"), "{doctor}");
     assert!(
         doctor.contains("risk:  finishing it deletes the old volumes")
-            && doctor.contains("--abandon"),
+            && doctor.contains("mqctl abandon prodmq"),
         "{doctor}"
     );
     world.run(&["definitions", "export", "prodmq"]).assert_exit(78).assert_unchanged();
@@ -178,10 +178,7 @@ fn interrupted_rebuild_blocks_an_installation_until_it_is_abandoned() {
     assert!(lost.stderr.contains("the backup of the interrupted rebuild was not found"), "{lost}");
     world.run(&[&PLAN[..], &["--backup-dir", "."]].concat()).assert_exit(0);
 
-    assert_eq!(
-        world.run(&["rebuild", "prodmq", "--abandon", "--yes"]).assert_exit(0).changing_verbs(),
-        ["annotate"]
-    );
+    assert!(world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0).plan_changes().is_empty());
     world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
 }
 

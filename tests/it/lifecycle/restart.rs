@@ -169,7 +169,7 @@ fn next_run_restarts_only_the_remaining_brokers() {
             let text = |file: &str| {
                 std::fs::read_to_string(world.path(&format!("cluster/{file}"))).unwrap()
             };
-            let is_noted = || text("statefulset.prodmq").contains("mqctl/restarting");
+            let is_noted = || !world.journal()["operation"].is_null();
 
             // Without the note, the next restart is a new one.
             let is_due = |pod: &&str| !is_noted() || text(&format!("pod.{pod}")).contains("old-");

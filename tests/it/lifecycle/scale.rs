@@ -236,7 +236,7 @@ fn never_rolls_back_to_a_revision_with_other_brokers() {
         "kind: StatefulSet\nmetadata: {name: prodmq}\nspec: {replicas: 1}\n",
     );
 
-    for command in ["upgrade", "unlock"] {
+    for command in ["upgrade", "abandon"] {
         let run = refused(&world, &[command, "prodmq", "--dry-run"], 0);
         assert!(
             run.stdout.contains("delete the Helm release record")

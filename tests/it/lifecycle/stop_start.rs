@@ -18,17 +18,19 @@ fn set(world: &World) -> Value {
 }
 
 fn note(world: &World) -> Option<String> {
-    set(world)["metadata"]["annotations"]["mqctl/stopped"].as_str().map(str::to_owned)
+    let stop = world.journal().get("stop")?.clone();
+    Some(
+        format!("{} {} {} {}", stop["replicas"], stop["generation"], stop["since"], stop["user"])
+            .replace('"', ""),
+    )
 }
 
 /// A user on another computer stopped the cluster.
 fn stopped() -> World {
     let world = World::installed();
     world.run(&STOP).assert_exit(0);
-    let mut set = set(&world);
-    set["metadata"]["annotations"]["mqctl/stopped"] =
-        "3 4 2026-03-02T20:00:00Z alice@laptop".into();
-    world.object("statefulset.prodmq", &set);
+    let stop = json!({"replicas": 3, "generation": 4, "since": "2026-03-02T20:00:00Z", "user": "alice@laptop"});
+    world.record("stop", &stop);
     world
 }
 
@@ -292,9 +294,7 @@ fn warns_before_a_stop_that_needs_a_recovery() {
 #[test]
 fn refers_to_the_command_that_must_run_first() {
     let recovery = World::installed();
-    let mut set = set(&recovery);
-    set["metadata"]["annotations"]["mqctl/recovery"] = "newest-first".into();
-    recovery.object("statefulset.prodmq", &set);
+    recovery.record_recovery("newest-first");
     for (world, hint) in
         [(recovery, "mqctl recover prodmq"), (World::with_secrets(), "mqctl install prodmq")]
     {

@@ -106,10 +106,9 @@ fn retire_deletes_remaining_shovels() {
             .iter()
             .position(|call| call.to_string().contains(word) || call.stdin.contains(word))
     };
-    let order =
-        ["delete_shovels", "delete_user", "mqctl/migration=prodmq-next retired", "helm uninstall"]
-            .map(of);
+    let order = ["delete_shovels", "delete_user", "helm uninstall"].map(of);
     assert!(order.iter().all(Option::is_some) && order.is_sorted(), "{order:?} {run}");
+    assert_eq!(world.journal()["migration"]["retired"], true);
 }
 
 #[test]

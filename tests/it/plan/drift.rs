@@ -196,10 +196,8 @@ fn reports_another_number_of_brokers() {
         plan.stdout.contains("~ the StatefulSet has 2 brokers, the profile wants 3\n"),
         "below its step: {plan}"
     );
-    let recovered = with_set(|set| {
-        set["spec"]["replicas"] = json!(2);
-        set["metadata"]["annotations"]["mqctl/recovery"] = json!("newest-first");
-    });
+    let recovered = with_set(|set| set["spec"]["replicas"] = json!(2));
+    recovered.record_recovery("newest-first");
     assert!(
         !recovered.run(&["status", "prodmq"]).stdout.contains("drift"),
         "a recovery holds one back"

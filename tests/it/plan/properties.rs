@@ -157,9 +157,6 @@ fn set(replicas: u32, ready: u32, values_digest: Option<String>) -> BrokerSet {
         revision: None,
         spec: objects::stateful_set::StatefulSetSpec::default(),
         parallel: true,
-        recovery: None,
-        migration: None,
-        stopped: None,
         generation: 1,
         manifest: serde_json::Value::Null,
     }

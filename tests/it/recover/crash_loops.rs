@@ -214,12 +214,9 @@ fn cancels_a_recovery_that_cannot_be_completed() {
     assert_eq!(world.run_with_children(&AUTO).code, Some(128 + 9));
     world.object("pod.prodmq-0", &objects::pod("prodmq-0", &objects::without_image()));
     let refused = world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
-    assert!(
-        refused.stderr.contains("hint: mqctl recover prodmq --abandon   # abandons it"),
-        "{refused}"
-    );
+    assert!(refused.stderr.contains("hint: mqctl abandon prodmq   # abandons it"), "{refused}");
     // prodmq-0, which was held back, starts with the others now.
-    let abandon = ["recover", "prodmq", "--abandon"];
+    let abandon = ["abandon", "prodmq"];
     let unconfirmed = world.run(&[&abandon[..], &["--yes"]].concat()).assert_exit(64);
     assert!(
         unconfirmed
@@ -232,16 +229,4 @@ fn cancels_a_recovery_that_cannot_be_completed() {
     assert!(!run.stderr.contains("brokers ready"), "nothing is waited for: {run}");
     world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
     assert!(world.run(&abandon).assert_exit(0).stdout.contains("nothing to abandon"));
-}
-
-/// The note was deleted, but `upgrade` still finds the annotation.
-#[test]
-fn cancels_a_recovery_without_its_note() {
-    let world = World::installed();
-    let mut set = stateful_set("Parallel", true);
-    set["metadata"]["annotations"]["mqctl/recovery"] = json!("together");
-    world.object("statefulset.prodmq", &set);
-    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(78);
-    world.run(&["recover", "prodmq", "--abandon", "--yes"]).assert_exit(0);
-    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
 }

@@ -162,9 +162,7 @@ fn completes_an_interrupted_force_boot_by_chart() {
         || stopped("bitnami"),
         &FORCE,
         |world| {
-            let evidence =
-                std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence"));
-            let is_in_progress = evidence.is_ok_and(|text| text.contains("recovery.json"));
+            let is_in_progress = !world.journal()["recovery"].is_null();
 
             let run = resume(world, &FORCE);
             match run.calls.iter().rfind(|call| call.args.iter().any(|arg| arg == "--install")) {

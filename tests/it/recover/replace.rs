@@ -63,9 +63,9 @@ fn refuses_if_another_broker_is_down() {
 #[test]
 fn can_be_finished_or_abandoned_after_each_kill() {
     World::after_each_kill(whole, &[&REPLACE[..], &CONFIRM].concat(), |killed| {
-        for way_out in [&["--strategy", "auto"][..], &["--abandon"]] {
+        for way_out in [&["recover", "prodmq", "--strategy", "auto"][..], &["abandon", "prodmq"]] {
             let world = killed.copy();
-            world.run(&[&REPLACE[..2], way_out, &CONFIRM].concat()).assert_exit(0);
+            world.run(&[way_out, &CONFIRM].concat()).assert_exit(0);
 
             assert!(world.path("cluster/statefulset.prodmq").exists());
             let status = world.run(&["status", "prodmq", "-o", "json"]).json();

@@ -15,11 +15,9 @@ use crate::recover::{AUTO, blank, deadlock, khepri, stateful_set, story, trap};
 #[track_caller]
 pub fn nothing_is_left(world: &World) {
     assert!(!world.path("cluster/configmap.prodmq-hold").exists(), "nobody is held back");
-    let evidence =
-        std::fs::read_to_string(world.path("cluster/configmap.prodmq-mqctl-evidence")).unwrap();
-    assert!(!evidence.contains("recovery.json"), "{evidence}");
+    assert_eq!(world.journal()["recovery"], serde_json::Value::Null);
     let set = std::fs::read_to_string(world.path("cluster/statefulset.prodmq")).unwrap();
-    assert!(!set.contains("mqctl/recovery") && !set.contains("OnDelete"), "{set}");
+    assert!(!set.contains("OnDelete"), "{set}");
 }
 
 /// Sets the probe output of a running cluster.
@@ -81,9 +79,7 @@ fn resumes_while_the_statefulset_is_deleted() {
 #[test]
 fn status_reports_an_interrupted_recovery() {
     let world = trap();
-    world.write("kill/after", "kubectl * --field-manager mqctl-recovery *\n");
-    world.run_with_children(&AUTO);
-    world.write("kill/after", "kubectl * annotate statefulset *\n");
+    world.write("kill/after", "kubectl * replace *statefulSet*\n");
     world.run_with_children(&AUTO);
     let status = world.run(&["status", "prodmq"]);
     assert!(
@@ -114,7 +110,7 @@ fn other_commands_refer_to_recover_without_a_statefulset() {
     assert_snapshot!(install.stderr, @"
     error: a recovery (together) of `prodmq` was interrupted; nothing was changed
     hint: mqctl recover prodmq   # finishes it
-    hint: mqctl recover prodmq --abandon   # abandons it
+    hint: mqctl abandon prodmq   # abandons it
     see: mqctl explain RECOVERY
     ");
     assert_eq!(world.run(&["plan", "prodmq"]).assert_exit(78).stderr, install.stderr);

@@ -132,7 +132,7 @@ fn rejects_a_record_with_a_removed_api() {
     hint: mqctl upgrade prodmq --repair-record   # changes only the record and keeps a copy
     see: mqctl explain RECORD-API
     ");
-    let unlock = broken("uninstalling").run(&["unlock", "prodmq", "--yes"]).assert_exit(78);
+    let unlock = broken("uninstalling").run(&["abandon", "prodmq", "--yes"]).assert_exit(78);
     unlock.assert_unchanged();
 }
 

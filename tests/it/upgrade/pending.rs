@@ -33,7 +33,7 @@ fn clears_a_pending_release_of_an_external_chart() {
                 "{chart} {status}: {run}"
             );
             let unlock = cut_short(chart, version, status)
-                .run(&["unlock", "prodmq", "--yes"])
+                .run(&["abandon", "prodmq", "--yes"])
                 .assert_exit(0);
             assert_eq!(unlock.changing_verbs(), [clears], "{chart} {status}: {unlock}");
         }

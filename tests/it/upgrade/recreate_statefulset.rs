@@ -136,9 +136,7 @@ fn calls(run: &Transcript) -> String {
     let call = |call: &&stand_in::Call| {
         let words: Vec<&String> =
             call.args.iter().skip(4).filter(|arg| !arg.contains("timeout")).collect();
-        let kept =
-            if call.stdin.contains("stateful-set.json") { " <StatefulSet kept>" } else { "" };
-        format!("{} {}{kept}", call.program, shell_words::join(words))
+        format!("{} {}", call.program, shell_words::join(words))
     };
     run.plan_changes().iter().map(call).collect::<Vec<_>>().join("\n")
 }
@@ -159,7 +157,7 @@ fn expands_volumes_before_recreating_the_statefulset() {
        0.0s the release matches the profile
     ");
     let verbs = run.changing_verbs();
-    assert_eq!(verbs, ["patch", "apply", "delete", "upgrade", "apply"], "{run}");
+    assert_eq!(verbs, ["patch", "delete", "upgrade"], "{run}");
     assert_snapshot!(calls(&run), @r#"
     kubectl patch persistentvolumeclaim data-prodmq-0 data-prodmq-1 data-prodmq-2 --patch '{"spec":{"resources":{"requests":{"storage":"16Gi"}}}}'
     kubectl apply --server-side --force-conflicts --field-manager mqctl-upgrade --filename - --output name <StatefulSet kept>
@@ -168,11 +166,8 @@ fn expands_volumes_before_recreating_the_statefulset() {
     kubectl apply --server-side --force-conflicts --field-manager mqctl-upgrade --filename - --output name
     "#);
     assert_eq!(pods(), before, "no pod was changed");
-    let kept = run.plan_changes()[1].stdin.clone();
-    let kept: Value = serde_json::from_str(&kept).unwrap();
-    let set: Value =
-        serde_json::from_str(kept["data"]["stateful-set.json"].as_str().unwrap()).unwrap();
-    assert_eq!((&set["kind"], &set["spec"]["replicas"]), (&"StatefulSet".into(), &3.into()));
+    assert!(run.journal_calls.iter().any(|call| call.stdin.contains("savedStatefulSet")));
+    assert_eq!(world.journal()["savedStatefulSet"], Value::Null);
     let claim =
         std::fs::read_to_string(world.path("cluster/persistentvolumeclaim.data-prodmq-2")).unwrap();
     assert!(claim.contains("\"storage\":\"16Gi\""), "{claim}");
@@ -228,7 +223,7 @@ fn clears_an_interrupted_helm_upgrade() {
     );
     let world = cut_short();
     world.object("release", &objects::release("pending-upgrade", "2"));
-    let run = world.run(&["unlock", "prodmq", "--yes"]).assert_exit(0);
+    let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["delete", "apply", "apply"], "{run}");
 }
 
@@ -243,16 +238,16 @@ fn install_completes_an_interrupted_recreation() {
 /// All brokers have stopped, and the StatefulSet does not exist.
 fn stopped_without_set(kept: bool) -> World {
     let world = locked("bitnami", "");
-    let file = world.path("cluster/statefulset.prodmq");
-    let mut set: Value = serde_json::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
-    // As it is kept: without what the API server adds.
+    let mut set: Value =
+        serde_json::from_slice(&std::fs::read(world.path("cluster/statefulset.prodmq")).unwrap())
+            .unwrap();
     set.as_object_mut().unwrap().remove("status");
-    set["metadata"].as_object_mut().unwrap().remove("generation");
     world.remove("cluster/statefulset.prodmq");
-    let data = if kept { json!({"stateful-set.json": set.to_string()}) } else { json!({}) };
-    let object =
-        json!({"kind": "ConfigMap", "metadata": {"name": "prodmq-mqctl-evidence"}, "data": data});
-    world.object("configmap.prodmq-mqctl-evidence", &object);
+    if kept {
+        let revision = json!({"metadata": {"name": "prodmq-1a2b"}, "data": {"spec": set["spec"]}});
+        world.write("revisions", &format!("{revision}\n"));
+        world.record("savedStatefulSet", &set);
+    }
     world
 }
 

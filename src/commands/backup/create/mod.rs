@@ -9,16 +9,16 @@ use super::manifest::{BrokerCopy, FORMAT, Manifest};
 use super::repository::{Backup, Entry, Repository};
 use super::volumes::{self, Volumes};
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::engine::{Plan, lease};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::operation_record::OperationKind;
 use crate::operations::offline::Offline;
 use crate::profile::{Release, record};
 use crate::rabbitmq::broker::{self, Function};
 use crate::release::live::Live;
-use crate::release::observe::require_saved_notes;
+use crate::release::observe::require_readable_journal;
 use crate::release::observe::{StateQuery, require_permissions_for};
 use crate::release::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
 use crate::release::queues::fetch_queues;
@@ -56,9 +56,6 @@ pub struct CreateArgs {
     /// Keep only this many backups (default: `backup.keep`, or all)
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub keep: Option<u32>,
-    /// Only start the brokers that an interrupted backup has stopped
-    #[arg(long, conflicts_with_all = ["cold", "keep"])]
-    pub abandon: bool,
 }
 
 pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
@@ -68,8 +65,8 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     let mut live = observe(context, &release)?;
 
     // This comes before the repository, whose problems must not keep a broker stopped.
-    let is_interrupted = live.recorded_operation() == Some(OperationKind::Backup);
-    if args.abandon || (is_interrupted && context.globals.dry_run) {
+    let is_interrupted = live.journal.operation_kind() == Some(OperationKind::Backup);
+    if is_interrupted && context.globals.dry_run {
         return context.run_plan(&start_again(context, &live), &mut SecretStore::default());
     }
     if is_interrupted {
@@ -89,16 +86,20 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     let plan = plan(args, context, &live, repository, &secrets)?;
     let exit_code = context.run_plan(&plan, &mut secrets)?;
     if exit_code != ExitCode::Success {
-        let abandon = mqctl!["backup", "create", release.profile.name, "--abandon"];
-        let has_started = context.clean_up(|| {
-            let live = observe(context, &release)?;
-            Ok(start_again(context, &live))
-        });
+        let has_started = context.clean_up(|| abandon(context, &release));
         if !has_started {
-            output::print_warning(text!["a broker may still be stopped; start it: ", abandon]);
+            output::print_warning(text![
+                "a broker may still be stopped; start it: ",
+                mqctl!["abandon", release.profile.name]
+            ]);
         }
     }
     Ok(exit_code)
+}
+
+/// Plans to start the brokers that an interrupted backup has left stopped.
+pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
+    Ok(start_again(context, &observe(context, release)?))
 }
 
 /// Helm is not asked, so a scheduled backup need not read Helm's Secrets.
@@ -106,7 +107,7 @@ pub(super) fn observe(context: &Context, release: &Release) -> Result<Live> {
     let permissions = [&RECOVER_PERMISSIONS[..], &MOVE_PERMISSIONS].concat();
     let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &permissions) };
     let live = lease::observe_when_free(context, &query)?;
-    require_saved_notes(&live)?;
+    require_readable_journal(&live)?;
     Ok(live)
 }
 

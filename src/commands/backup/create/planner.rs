@@ -10,17 +10,14 @@ use crate::commands::backup::manifest::{BrokerCopy, Manifest};
 use crate::commands::backup::repository::{Backup, Entry, origin_file};
 use crate::commands::backup::volumes::{self, RESTART_OF_POD, Volumes};
 use crate::commands::deploy::planner::{log_in, ready_line};
+use crate::context::operation::OperationKind;
 use crate::engine::{Plan, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
-use crate::kube::kubectl;
-use crate::kube::operation_record::OperationKind;
 use crate::operations::offline::{self, Offline};
-use crate::profile::Release;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::release::live::Live;
 use crate::release::refusals::refusal;
-use crate::release::state::backup::FAILED_BACKUP;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, named};
 use crate::text::{Text, mqctl};
@@ -238,16 +235,14 @@ fn delete_earlier(backup: &Arc<Backup>, earlier: Vec<Entry>, keep: Option<u32>) 
 /// Has no steps unless a backup was interrupted or has failed.
 pub(super) fn start_again(state: &Live, now: Timestamp) -> Plan {
     let release = state.release();
-    let Release { target, names, .. } = release;
 
     let mut steps = Vec::new();
-    if state.recorded_operation() == Some(OperationKind::Backup)
+    if state.journal.operation_kind() == Some(OperationKind::Backup)
         && let Some(set) = &state.manifest()
     {
         let volumes = Volumes { release, state, set };
-        let step = Step::changes("start the brokers", "that the backup has left stopped").try_run(
-            kubectl::annotate_secret(target, &names.secret, FAILED_BACKUP, &now.to_string()),
-        );
+        let step = Step::changes("start the brokers", "that the backup has left stopped")
+            .record(&release.target, move |journal| journal.failed_backup = Some(now));
         steps
             .push(offline::bring_all_back(state, step, volumes.pod_fate()).done("all brokers run"));
     }

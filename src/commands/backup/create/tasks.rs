@@ -20,7 +20,7 @@ use crate::kube::target::Target;
 use crate::rabbitmq::broker::{self, Function};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::QueueType;
-use crate::release::state::backup::{BackupNote, LAST_BACKUP};
+use crate::release::state::backup::BackupNote;
 use crate::ui::output::format_bytes;
 
 /// The longest usual time from a count until the broker has stopped, in seconds.
@@ -186,13 +186,9 @@ impl CopyVolume {
 #[derive(Debug)]
 pub(super) struct WriteManifest(pub(super) Arc<Backup>);
 
-fn annotate(target: &Target, names: &ResourceNames, note: &BackupNote) -> Op {
-    kubectl::annotate_secret(target, &names.secret, LAST_BACKUP, &json!(note).to_string())
-}
-
 impl Task for WriteManifest {
-    fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
-        vec![annotate(target, names, &self.0.note())]
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -204,8 +200,8 @@ impl Task for WriteManifest {
         repository.put(entry, MANIFEST, &mut |file| Ok(file.write_all(&json)?))?;
         let note = repository.select(&run.plan.target, Some(&entry.id))?.note();
 
-        // A release that mqctl has not installed has no such Secret.
-        run.run(annotate(&run.plan.target, &run.plan.names, &note).command())?;
+        let release = &run.plan.target.release;
+        run.record(release, &|journal| journal.last_backup = Some(note.clone()))?;
         run.report.finding::<Results>().note = Some(note);
         Ok(())
     }

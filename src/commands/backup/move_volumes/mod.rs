@@ -14,11 +14,11 @@ use super::volumes::{self, LONGEST_COPY, RESTART_OF_POD, Volumes};
 use crate::chart::ChartRef;
 use crate::commands::deploy::planner::log_in;
 use crate::context::Context;
+use crate::context::operation::OperationKind;
 use crate::engine::{Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
-use crate::kube::operation_record::OperationKind;
 use crate::kube::target::Target;
 use crate::kube::{helper_pod, kubectl};
 use crate::operations::offline::{self, Offline, PodFate};
@@ -132,7 +132,8 @@ pub(crate) fn settle(context: &Context, release: &Release) -> Result<Plan> {
     let release = state.release();
 
     let mut steps = Vec::new();
-    if state.recorded_operation() == Some(OperationKind::MoveVolumes) && state.manifest().is_some()
+    if state.journal.operation_kind() == Some(OperationKind::MoveVolumes)
+        && state.manifest().is_some()
     {
         let mut step = Step::changes("start the brokers", "each on the volume that has its data")
             .run(helper_pod::delete(&release.target, &release.names.volume_readers));

@@ -90,7 +90,11 @@ impl Task for SwapVolumes {
             let name = format!("{}-old-{uid:.5}", self.claim);
             rename(run, &old, &json!({"name": name, "labels": {OLD_VOLUME_OF: target.release}}))?;
         }
-        rename(run, &new, &serde_json::from_str(metadata)?)
+
+        // Anyone who may create a claim may have written that annotation.
+        let saved: Value = serde_json::from_str(metadata)?;
+        let metadata = json!({"name": self.claim, "labels": saved["labels"], "annotations": saved["annotations"]});
+        rename(run, &new, &metadata)
     }
 }
 
@@ -112,6 +116,14 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
     let name = metadata["name"].as_str().unwrap_or_default();
 
     if fetch(run, "persistentvolumeclaim", name)?.is_none() {
+        // A claim can name any volume in the cluster, also one that it will never get.
+        let volume = fetch(run, "persistentvolume", volume_of(former))?.unwrap_or_default();
+        ensure!(
+            volume["spec"]["claimRef"]["namespace"] == target.namespace.as_str(),
+            "claim `{}` names a volume that does not belong to this namespace",
+            objects::name(former)
+        );
+
         let manifest = vec![StdinPart::Text(claim(metadata, &former["spec"]).to_string())];
         run.require(reserve(target, volume_of(former), name).command())?;
         run.require(kubectl::create(target, Kind::PersistentVolumeClaim, manifest).command())?;

@@ -21,17 +21,17 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::objects::stateful_set::StatefulSet;
-use crate::kube::rebuild_note::RebuildNote;
 use crate::profile::{Release, edit};
 use crate::rabbitmq::inventory;
+use crate::release::journal::{self, Rebuild, RestoreStage};
+use crate::release::live::Live;
 use crate::release::render::render_chart;
 use crate::release::state::ClusterState;
-use crate::release::state::backup::RestoreNote;
 use crate::release::{credentials, quota};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::yaml;
 use crate::text::mqctl;
-use crate::ui::output::format_bytes;
+use crate::ui::output::{self, format_bytes};
 use planner::Restore;
 
 mod checks;
@@ -59,14 +59,11 @@ pub struct RestoreArgs {
     /// Let the shovels and federation links of the backup start
     #[arg(long)]
     pub start_links: bool,
-    /// Cancel an interrupted restore, and delete its unused volumes
-    #[arg(long, conflicts_with_all = ["backup", "start_links"])]
-    pub abandon: bool,
 }
 
 pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
-    if args.place.without_profile(context).is_some() && !args.abandon {
+    if args.place.without_profile(context).is_some() {
         let plan = plan_profile(args, context)?;
         if context.globals.dry_run {
             return context.run_plan(&plan, &mut SecretStore::default());
@@ -87,11 +84,8 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
 
     let release = &context.load_with_policy(args.place.name.as_deref(), LookupPolicy::Always)?;
     let mut state = rebuild::fetch_release(context, release)?;
-    if args.abandon {
-        return context.run_plan(&planner::abandon(release, &state), &mut SecretStore::default());
-    }
 
-    let interrupted = state.secret_annotations.restore.clone();
+    let interrupted = state.journal.restore().cloned();
     let id = args.backup.as_ref().or(interrupted.as_ref().map(|note| &note.backup.id));
     let repository = args.place.open(context, release)?;
     let backup = &Arc::new(repository.select(&release.target, id.map(String::as_str))?);
@@ -104,10 +98,11 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let restore = Restore { release, backup, sets_password };
 
     let same = interrupted.as_ref().filter(|note| note.backup.id == backup.entry.id);
-    if same.is_some_and(|note| note.is_filled) && state.stateful_set.is_some() {
-        let timeout = context.timeout_or(release.profile.timeouts.boot);
-        return context
-            .run_plan(&Plan { timeout, ..restore.resume(&state) }, &mut credentials.secrets);
+    if let Some(progress) = same
+        && progress.stage != RestoreStage::Filling
+        && state.stateful_set.is_some()
+    {
+        return resume(context, &restore, &state, progress, &mut credentials.secrets);
     }
 
     // mqctl runs all checks before it changes the cluster.
@@ -121,18 +116,18 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let has_agreed = args.start_links || same.is_some_and(|note| note.starts_links);
     let links = checks::starting_links(context, release, backup, &rendered.stdout, has_agreed)?;
 
-    let note = RestoreNote {
+    let note = journal::Restore {
         backup: backup.note(),
         old_objects: interrupted
-            .filter(|it| !it.is_filled)
+            .filter(|it| it.stage == RestoreStage::Filling)
             .map_or_else(|| rebuild::planner::identities(&state), |it| it.old_objects),
-        is_filled: false,
+        stage: RestoreStage::Filling,
         starts_links: links.is_some(),
     };
     let lost_messages = count_existing(context, release, &state)?;
 
     // The installation is planned for the cluster as the deletion leaves it.
-    let old = state.take_release(&RebuildNote::default(), &release.profile.image.tag);
+    let old = state.take_release(&Rebuild::default(), &release.profile.image.tag);
     state.restored_annotations = Some(backup.manifest.claim_annotations.clone());
     let replaces_release = old.release.is_present() || old.has_existing_data();
     let mut prepared =
@@ -149,6 +144,41 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         ExitCode::Success => context.run_plan(&plan, &mut prepared.found.secrets),
         failed => Ok(failed),
     }
+}
+
+/// Finishes a restore whose volumes are filled. The rest of the profile, such as the passwords of
+/// its users, can only be planned once the brokers run.
+fn resume(
+    context: &Context,
+    restore: &Restore<'_>,
+    state: &Live,
+    progress: &journal::Restore,
+    secrets: &mut SecretStore,
+) -> Result<ExitCode> {
+    let mut outcome = ExitCode::Success;
+    if progress.stage == RestoreStage::Filled {
+        let timeout = context.timeout_or(restore.release.profile.timeouts.boot);
+        let plan = Plan { timeout, ..restore.resume(state, progress) };
+        if context.globals.dry_run {
+            return context.run_plan(&plan, secrets);
+        }
+
+        outcome = context.run_secondary_plan(&plan, secrets)?;
+        match outcome {
+            ExitCode::Success => output::print_status(restore.result()),
+            ExitCode::PartialFailure => {}
+            failed => return Ok(failed),
+        }
+    }
+
+    match rebuild::finish(context, restore.release)? {
+        ExitCode::Success => Ok(outcome),
+        failed => Ok(failed),
+    }
+}
+
+pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
+    Ok(planner::abandon(release, &rebuild::fetch_release(context, release)?))
 }
 
 /// The plan that writes the profile of the backup, for the namespace and the context of this run.

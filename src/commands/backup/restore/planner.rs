@@ -17,21 +17,21 @@ use crate::commands::deploy::planner::log_in;
 use crate::commands::deploy::steps::read_back;
 use crate::commands::rebuild::planner::identities;
 use crate::engine::execution::Execution;
-use crate::engine::{Condition, Plan, Step, Task, operator};
+use crate::engine::journal::record;
+use crate::engine::{Action, Condition, Plan, Step, Task, operator};
 use crate::error::Failure;
 use crate::kube::helper_pod;
 use crate::kube::objects::Kind;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::op::Op;
-use crate::kube::rebuild_note::REBUILD;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
 use crate::operations::{removal, shutdown, start};
 use crate::profile::Release;
 use crate::rabbitmq::broker::Function;
+use crate::release::journal::{self, Operation, RestoreStage};
 use crate::release::live::Live;
 use crate::release::observe::StateQuery;
-use crate::release::state::backup::{LAST_BACKUP, RESTORE, RestoreNote};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
 use crate::text::{Text, mqctl, text};
@@ -51,7 +51,7 @@ impl Restore<'_> {
         mut install: Plan,
         old: &Live,
         spec: &StatefulSetSpec,
-        note: &RestoreNote,
+        note: &journal::Restore,
     ) -> Result<Plan> {
         let backup = self.backup;
         let mut steps = mem::take(&mut install.steps);
@@ -63,10 +63,9 @@ impl Restore<'_> {
         let after_helm = steps.split_off(helm + 1);
         let helm = steps.pop();
 
-        // The steps so far have written the Secret that takes the note.
         steps.push(
             Step::changes("note the restore", "so that the same command can finish it")
-                .run(self.annotate(note))
+                .action(self.record(note, RestoreStage::Filling))
                 .done("restore noted"),
         );
         if old.release.is_present() || old.has_existing_data() {
@@ -79,7 +78,7 @@ impl Restore<'_> {
         steps.extend(self.fill_volumes(note));
         steps.extend(self.start(old, 0));
         steps.push(counts::compare(backup));
-        steps.push(self.finish());
+        steps.push(self.finish(note));
 
         steps.extend(after_helm);
         steps.extend(comparison);
@@ -89,24 +88,16 @@ impl Restore<'_> {
         Ok(Plan { command: "backup restore", summary: self.summary(), steps, ..install })
     }
 
-    /// Plans what is left when all volumes are filled.
-    pub(super) fn resume(&self, state: &Live) -> Plan {
+    /// Plans what is left of the restore itself when all volumes are filled. An installation follows.
+    pub(super) fn resume(&self, state: &Live, note: &journal::Restore) -> Plan {
         let running = state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
         let mut steps = self.start(state, running);
         steps.push(counts::compare(self.backup));
-        steps.push(self.finish());
+        steps.push(self.finish(note));
         steps.push(Step::reads("all brokers ready", "").wait(Condition::AllReady));
         steps.push(log_in(self.release));
 
-        let install = mqctl!["install", self.release.profile.name];
-        Plan {
-            summary: self.summary(),
-            next_steps: vec![
-                self.result().into(),
-                text!["apply the rest of the profile: ", install],
-            ],
-            ..Plan::new("backup restore", self.release, state, steps)
-        }
+        Plan { summary: self.summary(), ..Plan::new("backup restore", self.release, state, steps) }
     }
 
     fn summary(&self) -> String {
@@ -114,7 +105,7 @@ impl Restore<'_> {
         format!("restore {} from `{}`: {}", entry.id, entry.namespace, manifest.summary())
     }
 
-    fn result(&self) -> String {
+    pub(super) fn result(&self) -> String {
         format!("{} has the data of backup {}.", self.release.name(), self.backup.entry.id)
     }
 
@@ -135,9 +126,9 @@ impl Restore<'_> {
         warnings
     }
 
-    fn annotate(&self, note: &RestoreNote) -> Op {
-        let Release { target, names, .. } = self.release;
-        kubectl::annotate_secret(target, &names.secret, RESTORE, &json!(note).to_string())
+    fn record(&self, note: &journal::Restore, stage: RestoreStage) -> Action {
+        let restore = Operation::Restore(journal::Restore { stage, ..note.clone() });
+        record(&self.release.target, move |journal| journal.operation = Some(restore.clone()))
     }
 
     fn has_start_gate(&self) -> bool {
@@ -163,7 +154,7 @@ impl Restore<'_> {
             .done("volumes created"))
     }
 
-    fn fill_volumes(&self, note: &RestoreNote) -> Vec<Step> {
+    fn fill_volumes(&self, note: &journal::Restore) -> Vec<Step> {
         let Self { release, backup, .. } = *self;
 
         let mut steps = vec![
@@ -181,7 +172,7 @@ impl Restore<'_> {
         steps.push(
             Step::changes("delete the helper pods", "")
                 .run(helper_pod::delete(&release.target, &release.names.volume_readers))
-                .run(self.annotate(&RestoreNote { is_filled: true, ..note.clone() }))
+                .action(self.record(note, RestoreStage::Filled))
                 .done("helper pods deleted"),
         );
         steps
@@ -219,13 +210,11 @@ impl Restore<'_> {
     }
 
     /// What remains afterwards is an ordinary installation.
-    fn finish(&self) -> Step {
-        let Release { target, names, .. } = self.release;
-        let backup = json!(self.backup.note()).to_string();
+    fn finish(&self, note: &journal::Restore) -> Step {
+        let backup = self.backup.note();
         Step::changes("finish the restore", "")
-            .run(kubectl::annotate_secret(target, &names.secret, LAST_BACKUP, &backup))
-            .run(kubectl::remove_annotation(target, &names.secret, REBUILD))
-            .run(kubectl::remove_annotation(target, &names.secret, RESTORE))
+            .record(&self.release.target, move |journal| journal.last_backup = Some(backup.clone()))
+            .action(self.record(note, RestoreStage::Counted))
             .done("restore finished")
     }
 }
@@ -259,23 +248,21 @@ impl Task for CreateHelperPods {
 /// Volumes from before the restore stay, and so do those on which a broker has started. Others are
 /// deleted even if they are filled, because any other command would start their brokers together.
 pub(super) fn abandon(release: &Release, state: &Live) -> Plan {
-    let Release { profile, target, names } = release;
+    let name = &release.profile.name;
 
     let mut steps = Vec::new();
-    if let Some(note) = &state.secret_annotations.restore {
-        let has_old_objects = identities(state).iter().any(|id| note.old_objects.contains(id));
+    if let Some(restore) = state.journal.restore() {
+        let has_old_objects = identities(state).iter().any(|id| restore.old_objects.contains(id));
         let is_waiting = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
-        if (!note.is_filled || is_waiting) && !has_old_objects {
+        if (restore.stage == RestoreStage::Filling || is_waiting) && !has_old_objects {
             steps.extend(removal::discard(state));
         }
-        let remove = kubectl::remove_annotation(target, &names.secret, RESTORE);
-        steps.push(Step::changes("remove the note of the restore", "").run(remove));
+        steps.push(Step::changes("end the restore", "in the journal").done("restore ended"));
     }
 
     Plan {
         summary: "abandon the restore".to_owned(),
-        no_change_message: "nothing to abandon: no restore was interrupted".into(),
-        next_steps: vec![text!["abandoned.   ", mqctl!["status", profile.name]]],
+        next_steps: vec![text!["Abandoned. Next: ", mqctl!["install", name]]],
         ..Plan::new("backup restore", release, state, steps).abandoning()
     }
 }

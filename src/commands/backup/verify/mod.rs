@@ -39,9 +39,6 @@ pub struct VerifyArgs {
     /// Backup to verify (default: the newest)
     #[arg(value_name = "BACKUP")]
     pub backup: Option<String>,
-    /// Only delete the namespace that an interrupted run has left
-    #[arg(long, conflicts_with = "backup")]
-    pub abandon: bool,
 }
 
 pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
@@ -55,9 +52,6 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
         ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
     };
     let clean_up = plan_of(vec![delete_namespace(&release)]);
-    if args.abandon {
-        return context.run_plan(&clean_up, &mut SecretStore::default());
-    }
 
     let repository = args.place.open(context, &live)?;
     let backup = Arc::new(repository.select(&live.target, args.backup.as_deref())?);
@@ -71,10 +65,26 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
     let exit_code = context.run_plan(&plan, &mut SecretStore::default())?;
     let has_ended = matches!(exit_code, ExitCode::Success | ExitCode::PartialFailure);
     if !has_ended && !context.clean_up(|| Ok(clean_up.clone())) {
-        let abandon = mqctl!["backup", "verify", live.profile.name, "--abandon"];
+        let abandon = mqctl!["abandon", live.profile.name];
         output::print_warning(text!["the copy may still exist; delete it: ", abandon]);
     }
     Ok(exit_code)
+}
+
+/// Plans to delete the namespace that an interrupted run has left, if there is one.
+pub(crate) fn abandon(context: &Context, live: &Release) -> Result<Option<Plan>> {
+    let release = Release { target: scratch::target(&live.target), ..live.clone() };
+    let get = kubectl::get(&live.target, &[format!("namespace/{}", release.target.namespace)]);
+    if kubectl::items(&context.tools.run(&get, &SecretStore::default())?).is_empty() {
+        return Ok(None);
+    }
+
+    let steps = vec![delete_namespace(&release)];
+    Ok(Some(Plan {
+        summary: "delete the copy that `backup verify` has left".to_owned(),
+        lease: None,
+        ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
+    }))
 }
 
 /// The copies pull the image as the release does.

@@ -21,7 +21,7 @@ use crate::helm::{self, ChartSource};
 use crate::kube::objects::{Kind, SecretObject};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::kube::{kubectl, restart};
+use crate::kube::{kubectl, secret_mounts};
 use crate::profile::Profile;
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::release::observe::fetch_object;
@@ -156,7 +156,7 @@ pub(super) struct VerifyTlsLogin {
 
 impl Task for VerifyTlsLogin {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![restart::refresh_secret_mounts(target), restart::untouch_pods(target)]
+        vec![secret_mounts::refresh(target), secret_mounts::untouch_pods(target)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -165,12 +165,12 @@ impl Task for VerifyTlsLogin {
         // After a failure, the pods may still have the files of the old Secret.
         let mut login = self.log_in_to_all(run)?;
         if matches!(login, TlsLogin::Failed(_)) {
-            run.run(restart::refresh_secret_mounts(target).command())?;
+            run.run(secret_mounts::refresh(target).command())?;
             let waited = wait::poll(run, RELOAD_LIMIT.min(run.plan.timeout), || {
                 login = self.log_in_to_all(run)?;
                 Ok(Some(!matches!(login, TlsLogin::Failed(_))))
             });
-            run.run(restart::untouch_pods(target).command())?;
+            run.run(secret_mounts::untouch_pods(target).command())?;
             waited?;
         }
 

@@ -1,4 +1,4 @@
-//! `mqctl credentials rotate NAME --abandon`: returns to the old secret, which mqctl's Secret keeps
+//! Abandons a rotation: returns to the old secret, which mqctl's Secret keeps
 //! until a rotation ends.
 
 use anyhow::Result;
@@ -13,32 +13,37 @@ use crate::context::Context;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::operation_record::OperationKind;
 use crate::operations::start::withdraw_announcement;
 use crate::profile::Release;
 use crate::release::credentials::{self, CredentialOrigin, ResolvedCredentials};
+use crate::release::live::Live;
 use crate::release::observe::require_permissions_for;
 use crate::release::permissions::INSTALL_PERMISSIONS;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::text::{mqctl, text};
 
-pub(super) fn run(context: &Context, release: &Release, kind: SecretKind) -> Result<ExitCode> {
+pub(crate) fn run(context: &Context, name: Option<&str>, live: &Live) -> Result<ExitCode> {
+    let release = &context.load(name)?;
+    let kind = live.secret_annotations.rotation.unwrap_or(SecretKind::Password);
+
+    let (mut plan, mut secrets) = if live.pods_with_old_password().is_some() {
+        let (mut plan, secrets) = super::prepare(context, release, kind)?;
+        let warning = "the old password is already gone, so this finishes the rotation instead";
+        plan.warnings.push(warning.into());
+        (plan, secrets)
+    } else {
+        prepare(context, release, kind)?
+    };
+
+    plan.command = "abandon";
+    context.run_plan(&plan.abandoning(), &mut secrets)
+}
+
+fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Plan, SecretStore)> {
     let profile = &release.profile;
-    context.require_tools()?;
     let mut local = credentials::local(context, profile)?;
     let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
     let release = &state.release().clone();
-
-    let Some(unfinished) = state.unfinished(profile) else {
-        let plan = Plan {
-            no_change_message: "nothing to abandon: no rotation was interrupted".into(),
-            ..Plan::new("credentials rotate", release, &state, Vec::new())
-        };
-        return context.run_plan(&plan, &mut SecretStore::default());
-    };
-    if unfinished.kind != OperationKind::rotation_of(kind) || unfinished.abandon.is_none() {
-        return Err(unfinished.refusal().into());
-    }
 
     // The old secret takes the place of the new one, so that the steps of a rotation restore it.
     let mut cluster = state.secret.take().unwrap_or_default();
@@ -62,7 +67,7 @@ pub(super) fn run(context: &Context, release: &Release, kind: SecretKind) -> Res
     let mut plan = plan(&input)?;
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
     require_permissions_for(plan.ops(), &state, &release.target)?;
-    context.run_plan(&plan, &mut local.secrets)
+    Ok((plan, local.secrets))
 }
 
 /// Refuses if the profile's source has the new secret, because mqctl cannot write to that source.
@@ -107,8 +112,8 @@ fn plan(input: &RotationInput<'_>) -> Result<Plan, Failure> {
 
     Ok(Plan {
         summary: format!("abandon the rotation; the old {kind} stays"),
-        next_steps: vec![text!["the rotation is abandoned.   ", mqctl!["status", profile.name]]],
+        next_steps: vec![text!["Abandoned. Next: ", mqctl!["status", profile.name]]],
         timeout: input.timeout,
-        ..Plan::new("credentials rotate", release, state, steps).abandoning()
+        ..Plan::new("abandon", release, state, steps)
     })
 }

@@ -1,4 +1,4 @@
-//! `mqctl credentials rotate NAME [--cookie | --certificate | --user USER] [--abandon]`
+//! `mqctl credentials rotate NAME [--cookie | --certificate | --user USER]`
 
 use anyhow::Result;
 use clap::Args;
@@ -6,6 +6,7 @@ use clap::Args;
 use super::adopt::read_to_rotate;
 use super::certificate;
 use crate::context::Context;
+use crate::engine::Plan;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -23,7 +24,7 @@ use planner::{RotationInput, probe_login, rotate};
 use probe_login::PasswordDelivery;
 use rotation::NewSecretSource;
 
-mod abandon;
+pub(crate) mod abandon;
 mod dependent_steps;
 pub(crate) mod dependents;
 pub mod planner;
@@ -58,11 +59,8 @@ pub struct RotateArgs {
     /// Change the generated password of this entry of `users` instead
     ///
     /// mqctl also updates the Secret of its `binding`.
-    #[arg(long, value_name = "USER", conflicts_with_all = ["cookie", "certificate", "abandon"])]
+    #[arg(long, value_name = "USER", conflicts_with_all = ["cookie", "certificate"])]
     pub user: Option<String>,
-    /// Cancel an interrupted change, and return to the old secret
-    #[arg(long, conflicts_with = "certificate")]
-    pub abandon: bool,
 }
 
 impl RotateArgs {
@@ -79,11 +77,13 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
     if let Some(name) = &args.user {
         return user::run(context, &release, name);
     }
-    let kind = args.secret();
-    if args.abandon {
-        return abandon::run(context, &release, kind);
-    }
-    let Release { profile, target, .. } = &release;
+    let (plan, mut secrets) = prepare(context, &release, args.secret())?;
+    context.run_plan(&plan, &mut secrets)
+}
+
+/// Plans a rotation, or the rest of an interrupted one, and returns the secrets that it needs.
+fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Plan, SecretStore)> {
+    let Release { profile, target, .. } = release;
 
     // Read the secrets and the release, and check that the chart passes a new secret on.
     if kind == SecretKind::ErlangCookie {
@@ -92,7 +92,7 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
     let mut local = credentials::local(context, profile)?;
     let permissions = [&INSTALL_PERMISSIONS[..], &RESTART_PERMISSIONS].concat();
-    let mut state = read_to_rotate(context, &release, &permissions)?;
+    let mut state = read_to_rotate(context, release, &permissions)?;
     let release = state.release().clone();
     if kind == SecretKind::Password {
         require_password_from_secret(&release, &state)?;
@@ -151,7 +151,7 @@ pub(crate) fn run(args: &RotateArgs, context: &Context) -> Result<ExitCode> {
     let mut plan = rotate(&input)?;
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
     require_permissions_for(plan.ops(), &state, target)?;
-    context.run_plan(&plan, &mut local.secrets)
+    Ok((plan, local.secrets))
 }
 
 /// Refuses a new Erlang cookie if the chart never passes it to the brokers.

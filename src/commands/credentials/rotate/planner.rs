@@ -17,7 +17,7 @@ use crate::error::Failure;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::operations::shutdown::{Shutdown, shut_down};
-use crate::operations::start::start_again;
+use crate::operations::start;
 use crate::profile::Release;
 use crate::rabbitmq;
 use crate::release::live::Live;
@@ -258,7 +258,7 @@ pub(super) fn start(input: &RotationInput<'_>) -> Result<Step, Failure> {
     let step = Step {
         title: "start all brokers".to_owned(),
         detail: format!("with the new cookie, up to {}", format_duration(input.timeout)),
-        ..start_again(input.state)?
+        ..start::start(input.state)?
     };
     Ok(step
         .wait(Condition::AllReady)

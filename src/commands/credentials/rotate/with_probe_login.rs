@@ -18,7 +18,7 @@
 //! At every moment all brokers except one run, and at least one pod is ready. If the brokers took
 //! the new password first, all pods would have the short time limit at the same time. If the
 //! restarts took longer than that, the kubelet would kill all brokers together. The first step
-//! notes on the Secret the UIDs of the pods that have the old password. After an interruption, the
+//! records in the journal the UIDs of the pods that have the old password. After an interruption, the
 //! next run continues with those that are left.
 //!
 //! If the pods have the password as a file, no pod restarts. The kubelet updates such files within
@@ -33,12 +33,13 @@ use super::probe_login::PasswordDelivery;
 use crate::commands::credentials::credentials_secret::CredentialsSecret;
 use crate::commands::deploy::planner::log_in;
 use crate::commands::recover;
-use crate::engine::{Action, Condition, Step};
+use crate::engine::{Action, Condition, Step, journal};
 use crate::error::Failure;
 use crate::kube::op::Op;
-use crate::kube::{kubectl, restart};
+use crate::kube::{kubectl, secret_mounts};
 use crate::operations::roll::{Reason, Roll};
 use crate::profile::Release;
+use crate::release::journal::Operation;
 use crate::release::state::BrokerPod;
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
@@ -51,10 +52,17 @@ pub(crate) fn new_password(
         PasswordDelivery::Variable => old_pods(input),
         PasswordDelivery::File(_) => Vec::new(),
     };
-    let uids: Vec<String> = to_restart.iter().map(|pod| pod.uid.clone()).collect();
-    let secret = CredentialsSecret { ahead: Some(&uids), ..secret_with_both(input) };
+    let old_pods = to_restart.iter().map(|pod| pod.uid.clone()).collect();
+    let rotation = Operation::RotatePodsFirst { old_pods };
+    let record = journal::record(&input.release.target, move |journal| {
+        journal.operation = Some(rotation.clone());
+    });
 
-    let mut steps = vec![store_new_secret(input, &secret, "pods that start from now on use it")];
+    let secret = CredentialsSecret { is_next_in_use: true, ..secret_with_both(input) };
+    let mut store = store_new_secret(input, &secret, "pods that start from now on use it");
+    store.actions.insert(0, record);
+
+    let mut steps = vec![store];
     match delivery {
         PasswordDelivery::Variable => steps.extend(restart_pods(input, &to_restart)?),
         PasswordDelivery::File(file) => {
@@ -68,7 +76,7 @@ pub(crate) fn new_password(
 /// Returns the pods that were started with the old password, the highest ordinal first.
 fn old_pods<'a>(input: &RotationInput<'a>) -> Vec<&'a BrokerPod> {
     let mut pods: Vec<&BrokerPod> = input.state.pods.iter().collect();
-    if let Some(uids) = &input.state.secret_annotations.rotating {
+    if let Some(uids) = input.state.pods_with_old_password() {
         pods.retain(|pod| uids.contains(&pod.uid));
     }
     pods.sort_by_key(|pod| Reverse(pod.ordinal()));
@@ -125,8 +133,8 @@ fn change_password_step(input: &RotationInput<'_>, ready: &[String]) -> Step {
 
 fn refresh_files(input: &RotationInput<'_>, file: &str) -> Step {
     let mut step = Step::changes("update the password files", "in all pods, without a restart")
-        .try_run(restart::refresh_secret_mounts(&input.release.target))
-        .try_run(restart::untouch_pods(&input.release.target))
+        .try_run(secret_mounts::refresh(&input.release.target))
+        .try_run(secret_mounts::untouch_pods(&input.release.target))
         .done("password files updated");
     for pod in &input.release.names.pods {
         step = step.repeat(has_new_password(input, pod, file));

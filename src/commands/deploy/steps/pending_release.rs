@@ -13,7 +13,7 @@ use crate::kube::kubectl;
 use crate::operations::removal;
 use crate::profile::{Profile, Release};
 use crate::release::live::Live;
-use crate::release::state::{ClusterState, recovery_note};
+use crate::release::state::ClusterState;
 use crate::text::mqctl;
 
 /// After this time Helm is considered dead, unless the profile gives an installation more time.
@@ -42,7 +42,7 @@ pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>,
         || removes_brokers
         || state.rollback_may_scale;
 
-    let step = if matches!(status.as_str(), "pending-install" | "uninstalling") {
+    let step = if release.needs_uninstall() {
         let detail = format!("{cause}; deletes pods and Services, keeps volumes");
         removal::uninstall(state, Step::changes("uninstall the release", detail))?
     } else if is_rollback_harmful {
@@ -62,11 +62,11 @@ pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>,
 
 /// Whether an upgrade was interrupted while it recreated the StatefulSet.
 pub(crate) fn was_recreating(state: &ClusterState) -> bool {
-    state.evidence.get().is_some_and(|object| recovery_note::saved_statefulset(object).is_some())
+    state.journal.saved_stateful_set.is_some()
 }
 
-/// Refuses to continue if a Helm process may still run. It cannot if the mqctl process that held
-/// the Lease is dead, or if the operation began too long ago.
+/// Refuses to continue if a Helm process may still run. It cannot if the mqctl process that has
+/// started it has ended, or if the operation began too long ago.
 ///
 /// # Errors
 /// Another mqctl process holds the Lease, or Helm may run on its own: exit 75, nothing changed.
@@ -82,6 +82,7 @@ pub(crate) fn require_no_running_helm(
     match &state.lease {
         Some(lease) if lease.is_expired => Ok(()),
         Some(lease) => Err(lease.held_error(release.name(), &release.profile.name).into()),
+        None if state.journal.operation.is_some() => Ok(()),
         None if is_old(pending, &release.profile, now) => Ok(()),
         None => Err(may_still_run(pending, release).into()),
     }
@@ -107,7 +108,7 @@ fn may_still_run(pending: &HelmRelease, release: &Release) -> Failure {
 
     Failure::before_changes(ErrorKind::TimedOut, message)
         .hint("run the same command again when Helm has finished")
-        .hint(mqctl!["unlock", release.profile.name].comment("if Helm is no longer running"))
+        .hint(mqctl!["abandon", release.profile.name].comment("if Helm is no longer running"))
         .code(ErrorCode::HelmPending)
 }
 

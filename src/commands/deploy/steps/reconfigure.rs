@@ -15,12 +15,11 @@ use crate::engine::{Condition, Step};
 use crate::error::Failure;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
-use crate::kube::kubectl;
 use crate::kube::objects::pod::PodSpec;
 use crate::operations::roll::{Reason, Roll};
 use crate::profile::Release;
 use crate::release::drift;
-use crate::release::state::{BrokerPod, OUTDATED_PODS_ANNOTATION, PodState};
+use crate::release::state::{BrokerPod, PodState};
 
 /// The pods that mqctl restarts itself, the highest ordinal first.
 pub(crate) fn outdated_pods<'a>(change: &ReleaseChange<'a>, runs_helm: bool) -> Vec<&'a BrokerPod> {
@@ -106,17 +105,16 @@ fn is_older_than_revision(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
 /// this record tells the next run which restarts an interruption has left. It needs no removal: a
 /// new pod has another uid.
 pub(crate) fn record_outdated_pods(change: &ReleaseChange<'_>) -> Option<Step> {
-    let Release { target, names, .. } = change.release;
     let pods = outdated_pods(change, true);
     let objects = changed_objects(change);
     if pods.is_empty() || objects.is_empty() {
         return None;
     }
 
-    let uids = pods.iter().map(|pod| pod.uid.as_str()).collect::<Vec<_>>().join(",");
+    let uids: Vec<String> = pods.iter().map(|pod| pod.uid.clone()).collect();
     let detail = format!("the chart restarts no pod for {}", objects.join(", "));
     let step = Step::changes("record the restart", detail)
-        .run(kubectl::annotate_secret(target, &names.secret, OUTDATED_PODS_ANNOTATION, &uids))
+        .record(&change.release.target, move |journal| journal.outdated_pods.clone_from(&uids))
         .done("restart recorded");
     Some(step)
 }

@@ -130,7 +130,7 @@ pub(crate) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
 /// Deletes the StatefulSet without its pods. Its manifest is saved until Helm has created the new
 /// one.
 fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
-    let Release { target, names, .. } = change.release;
+    let Release { target, .. } = change.release;
     let set = change.state.stateful_set.as_ref()?;
 
     let title = format!("StatefulSet {}", target.stateful_set);
@@ -141,10 +141,7 @@ fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step
     let step =
         Step::changes(&title, "deleted without its pods, for Helm to recreate; volumes are kept")
             .notes(notes)
-            .done(format!(
-                "{title} deleted without its pods; saved in ConfigMap {}",
-                names.evidence
-            ));
+            .done(format!("{title} deleted without its pods; saved in the journal"));
     Some(statefulset::save_and_remove(change.state, step, &set.manifest))
 }
 

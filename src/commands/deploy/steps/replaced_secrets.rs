@@ -15,10 +15,9 @@ use crate::helm::manifest_diff::{ChangeKind, ObjectChange, RESOURCE_POLICY};
 use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, Kind};
-use crate::kube::op::Op;
 use crate::profile::Release;
 use crate::release::preview::UpgradePreview;
-use crate::release::state::{ClusterState, REPLACED_SECRETS_ANNOTATION};
+use crate::release::state::ClusterState;
 use crate::text::Text;
 
 /// The Secrets that the next revision deletes although the present pods cannot start without them.
@@ -36,7 +35,7 @@ pub(crate) fn deleted_while_in_use(changes: &[ObjectChange], state: &ClusterStat
 
 /// The Secrets that this revision or an earlier one has replaced, and that still exist.
 pub(crate) fn outgoing(preview: Option<&UpgradePreview>, state: &ClusterState) -> Vec<String> {
-    let mut secrets = state.secret_annotations.outgoing.clone();
+    let mut secrets = state.journal.replaced_secrets.clone();
     if let Some(preview) = preview {
         secrets.extend(deleted_while_in_use(&preview.changes.objects, state));
     }
@@ -94,19 +93,18 @@ pub(crate) fn keep_these(secrets: &[String], release: &Release) -> Option<Step> 
 
     let title = format!("Secret {}", secrets.join(", "));
     let mut step =
-        Step::changes(format!("keep {title}"), "for pods that restart before the rollout")
-            .run(note(secrets, release));
+        Step::changes(format!("keep {title}"), "for pods that restart before the rollout");
     for secret in secrets {
         step = step.run(kubectl::annotate_secret(&release.target, secret, RESOURCE_POLICY, "keep"));
     }
-    Some(step.done(format!("{title} kept")))
-}
 
-/// Records these Secrets on mqctl's Secret, so that the run that finishes an interrupted upgrade
-/// deletes them.
-pub(crate) fn note(secrets: &[String], release: &Release) -> Op {
-    let Release { target, names, .. } = release;
-    kubectl::annotate_secret(target, &names.secret, REPLACED_SECRETS_ANNOTATION, &secrets.join(","))
+    // The run that finishes an interrupted upgrade has to delete them.
+    let secrets = secrets.to_vec();
+    let step = step.record(&release.target, move |journal| {
+        journal.replaced_secrets.retain(|secret| !secrets.contains(secret));
+        journal.replaced_secrets.extend(secrets.iter().cloned());
+    });
+    Some(step.done(format!("{title} kept")))
 }
 
 /// Deletes the replaced Secrets of this run and of an interrupted one, except those that the pods
@@ -123,7 +121,7 @@ pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
 }
 
 pub(crate) fn delete_secrets(mut secrets: Vec<String>, release: &Release) -> Option<Step> {
-    let Release { target, names, .. } = release;
+    let target = &release.target;
     if secrets.is_empty() {
         return None;
     }
@@ -134,7 +132,7 @@ pub(crate) fn delete_secrets(mut secrets: Vec<String>, release: &Release) -> Opt
     let title = format!("Secret {}", secrets.join(", "));
     let step = Step::changes(format!("delete {title}"), "the chart's own; no pod uses it any more")
         .run(kubectl::delete(target, &objects))
-        .run(kubectl::remove_annotation(target, &names.secret, REPLACED_SECRETS_ANNOTATION))
+        .record(target, |journal| journal.replaced_secrets.clear())
         .done(format!("{title} deleted"));
     Some(step)
 }

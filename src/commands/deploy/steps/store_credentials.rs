@@ -112,7 +112,7 @@ pub(crate) fn secret_of<'a>(
         tag: &release.profile.image.tag,
         recorded: None,
         next,
-        ahead: None,
+        is_next_in_use: false,
     }
 }
 

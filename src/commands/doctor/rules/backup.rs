@@ -14,9 +14,8 @@ const CLOCK_SKEW: i64 = 30;
 /// Source: Kubernetes documentation, `CronJob`.
 pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     let Snapshot { cluster, profile, now, .. } = snapshot;
-    let notes = &cluster.secret_annotations;
     let set = cluster.stateful_set.as_ref()?;
-    let last = notes.last_backup.as_ref();
+    let last = cluster.journal.last_backup.as_ref();
     let age = last.map(|last| now.0 - last.time.0);
     let evidence = match age {
         Some(age) => format!("the last complete backup began {} ago", duration(age)),
@@ -35,10 +34,11 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     if profile.backup.repository.is_none() {
         create = create.args(["--repository", &last?.repository]);
     }
-    let is_expected = profile.backup.repository.is_some() || notes.backup_schedule.is_some();
+    let is_expected =
+        profile.backup.repository.is_some() || cluster.secret_annotations.backup_schedule.is_some();
     let gap = age.or_else(|| snapshot.age(&set.created))?;
 
-    let title = if notes.failed_backup > last.map(|last| last.time) {
+    let title = if cluster.journal.failed_backup > last.map(|last| last.time) {
         "the last backup has failed".to_owned()
     } else if is_expected && gap > profile.backup.longest_gap() {
         format!("no backup for {}", duration(gap))

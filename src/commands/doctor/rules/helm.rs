@@ -40,7 +40,8 @@ pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
     let is_recent = release
         .started_at()
         .is_some_and(|began| snapshot.now.0 < began.as_second().saturating_add_unsigned(limit));
-    if is_recent && snapshot.cluster.lease.is_none() {
+    if is_recent && snapshot.cluster.lease.is_none() && snapshot.cluster.journal.operation.is_none()
+    {
         let title = "Helm may still be changing the release";
         let finding = Finding::information(ErrorCode::HelmPending, title)
             .evidence(evidence)
@@ -160,6 +161,6 @@ pub(super) fn locked(snapshot: &Snapshot) -> Option<Finding> {
     } else {
         let title = format!("another mqctl process is changing the release: {lease}");
         Finding::information(ErrorCode::Locked, title)
-            .fix(with_remark(mqctl!["unlock", name], "if that process hangs"))
+            .fix(with_remark(mqctl!["abandon", name], "if that process hangs"))
     })
 }

@@ -61,6 +61,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::other_chart)),
     (Layer::Helm, Release(helm::other_owner)),
     (Layer::Helm, Release(helm::locked)),
+    (Layer::Release, Release(release::unusable_journal)),
     (Layer::Release, Release(release::unfinished)),
     (Layer::Release, Release(release::interrupted_recovery)),
     (Layer::Release, Release(operator::not_reconciled)),

@@ -25,7 +25,7 @@ pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
     }
 
     let finding = if cluster.is_paused() {
-        if state.stateful_set.as_ref()?.needs_paused_operator() {
+        if state.needs_paused_operator() {
             return None;
         }
         Finding::error(ErrorCode::Operator, "the operator is paused")

@@ -2,8 +2,8 @@
 
 use crate::commands::doctor::finding::{Finding, pods_do, with_remark};
 use crate::commands::doctor::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::context::operation::OperationKind;
 use crate::error::code::ErrorCode;
-use crate::kube::operation_record::OperationKind;
 use crate::release::lint::survived;
 use crate::release::state::{PodState, ScaledToZero, Unfinished};
 use crate::text::{Text, mqctl, text};
@@ -13,7 +13,7 @@ const ROLLOUT_PAUSE: i64 = 600;
 
 /// Symptom: pods are held back or missing, or a force boot is still enabled.
 /// Cause: a recovery was killed before it had restored everything.
-/// Source: the note of `mqctl recover` in the cluster.
+/// Source: the journal.
 pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
     let strategy = snapshot.cluster.recovery().or_else(|| held_back_without_recovery(snapshot))?;
     let recover = mqctl!["recover", snapshot.profile.name];
@@ -25,7 +25,7 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
 
     let title = format!("a recovery ({strategy}) was interrupted");
     let evidence =
-        format!("mqctl's note in the cluster, with which `{}` continues", mqctl!["recover"]);
+        format!("the journal has its progress, and `{}` continues from there", mqctl!["recover"]);
     let finding = Finding::error(ErrorCode::Recovery, title)
         .warning_if(snapshot.all_brokers_run())
         .evidence(evidence)
@@ -33,9 +33,17 @@ pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
     Some(finding)
 }
 
+/// Symptom: mqctl refuses every change.
+/// Cause: the journal was edited, or a newer mqctl has written it.
+/// Source: the journal itself.
+pub(super) fn unusable_journal(snapshot: &Snapshot) -> Option<Finding> {
+    let problem = snapshot.cluster.stored_journal.problem()?;
+    Some(problem.finding(&snapshot.target, &snapshot.names.journal, &snapshot.profile.name))
+}
+
 /// Symptom: brokers are stopped or have other secrets, and mqctl refuses most commands.
 /// Cause: an operation was interrupted.
-/// Source: mqctl's record of the operation in progress.
+/// Source: the journal.
 pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
     explaining_operation(snapshot)
         .filter(|it| it.kind != OperationKind::Recover)
@@ -45,7 +53,7 @@ pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
 /// Symptom: the brokers may run, but the last steps of a command are missing.
 /// Cause: the command was interrupted, perhaps because it waited in vain. Any problem of the
 /// brokers must be solved first, so this rule is in the last layer.
-/// Source: mqctl's record of the operation in progress.
+/// Source: the journal.
 pub(super) fn unfinished_wait(snapshot: &Snapshot) -> Option<Finding> {
     let unfinished = snapshot.cluster.unfinished(&snapshot.profile)?;
     unfinished.kind.waits_for_brokers().then(|| unfinished.finding())
@@ -114,7 +122,7 @@ pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
 /// Reports a cluster that `mqctl stop` or another program has stopped. That is not an error: the
 /// brokers start again from their volumes.
 fn stopped(snapshot: &Snapshot) -> Option<Finding> {
-    let scaled = ScaledToZero::read(&snapshot.set)?;
+    let scaled = ScaledToZero::read(&snapshot.set, snapshot.cluster.journal.stop.as_ref())?;
 
     let title = "the cluster was stopped on purpose: it has zero replicas";
     let finding = Finding::information(ErrorCode::ScaledToZero, title)

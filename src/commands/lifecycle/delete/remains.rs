@@ -69,8 +69,7 @@ impl<'a> Remains<'a> {
         files.extend(context.known.get().map(|known| known.file.clone()));
         files.push(profile.path.clone());
 
-        let last_backup =
-            state.secret_annotations.last_backup.as_ref().map(|last| last.repository.clone());
+        let last_backup = state.journal.last_backup.as_ref().map(|last| last.repository.clone());
         Ok(Self {
             release,
             objects,
@@ -97,7 +96,7 @@ impl<'a> Remains<'a> {
 
     /// For the plan, so that the user can still choose `--everything`.
     pub(super) fn summary(&self) -> String {
-        let mut parts = vec!["the namespace".to_owned()];
+        let mut parts = vec!["the namespace".to_owned(), "the history".to_owned()];
         parts.extend(self.objects.iter().map(ToString::to_string));
         parts.push("the profile with its files".to_owned());
         format!("{}; --everything deletes them too", parts.join(", "))
@@ -109,6 +108,7 @@ impl<'a> Remains<'a> {
 
         let mut lines =
             vec!["purged. These stay:".into(), text!["  namespace ", &target.namespace]];
+        lines.push(format!("  the history, in configmap/{}", self.release.names.journal).into());
         lines.extend(self.objects.iter().map(|object| format!("  {object}").into()));
         lines.extend(self.files.iter().map(|file| format!("  {}", file.display()).into()));
         lines.push(
@@ -173,6 +173,9 @@ impl<'a> Remains<'a> {
         if is_namespace_missing(context, target)? {
             plan.lease = None;
         } else {
+            let step = Step::destroys("the journal", "with the history").action(DeleteJournal);
+            plan.steps.push(step.done("journal deleted"));
+
             let title = format!("namespace {}", target.namespace);
             let step = Step::destroys(&title, "if nothing else is in it");
             plan.steps
@@ -196,6 +199,19 @@ fn is_namespace_missing(context: &Context, target: &Target) -> Result<bool> {
     let get = kubectl::get(target, &[format!("namespace/{}", target.namespace)]);
     let reply = context.tools.run(&get, &SecretStore::default())?;
     Ok(reply.success() && kubectl::items(&reply).is_empty())
+}
+
+#[derive(Debug)]
+struct DeleteJournal;
+
+impl Task for DeleteJournal {
+    fn ops(&self, target: &Target, names: &ResourceNames) -> Vec<Op> {
+        vec![kubectl::delete(target, &[Kind::ConfigMap.named(&names.journal)])]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        run.journals.delete()
+    }
 }
 
 #[derive(Debug)]

@@ -5,14 +5,14 @@ use std::time::Duration;
 use crate::commands::deploy::planner::{log_in, ready_line};
 use crate::engine::{Condition, Plan, Step};
 use crate::error::Failure;
-use crate::kube::restart::{self, RESTARTING};
 use crate::kube::target::Target;
 use crate::operations::roll::{Reason, Roll};
 use crate::operations::start::withdraw_announcement;
 use crate::profile::Release;
+use crate::release::journal::Operation;
 use crate::release::live::Live;
 use crate::release::refusals::require_running_set;
-use crate::release::state::{BrokerPod, BrokerSet, PodState};
+use crate::release::state::{BrokerPod, PodState};
 use crate::system::units::{self};
 
 /// Plans a restart, or the rest of an interrupted one.
@@ -22,16 +22,18 @@ use crate::system::units::{self};
 pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     let release = live.release();
     let Release { target, names, .. } = release;
-    let set = require_running_set(release, live)?;
+    require_running_set(release, live)?;
 
     // After an interruption, only the pods from before the restart are left to do.
-    let recorded = recorded_uids(set);
+    let recorded = match &live.journal.operation {
+        Some(Operation::Restart { old_pods }) => Some(old_pods),
+        _ => None,
+    };
     let resumes = recorded.is_some();
     let mut pending: Vec<&BrokerPod> =
         live.pods.iter().rev().filter(|pod| names.pods.contains(&pod.name)).collect();
-    if let Some(uids) = &recorded {
-        pending
-            .retain(|pod| uids.contains(&pod.uid.as_str()) && pod.state != PodState::Terminating);
+    if let Some(uids) = recorded {
+        pending.retain(|pod| uids.contains(&pod.uid) && pod.state != PodState::Terminating);
     }
 
     let pods: Vec<&str> = pending.iter().map(|pod| pod.name.as_str()).collect();
@@ -43,15 +45,10 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     };
 
     let mut steps = Vec::from_iter(withdraw_announcement(live));
-    steps.push(if resumes { wait_for_all(live) } else { record(target, set, &pending) });
+    steps.push(if resumes { wait_for_all(live) } else { record(target, &pending) });
     for pod in pods {
         steps.push(roll.restart(pod, detail, Condition::Ready(names.pods.clone())));
     }
-    steps.push(
-        Step::changes("remove the record", "")
-            .run(restart::note(target, None))
-            .done("restart completed"),
-    );
     steps.push(log_in(release));
 
     let action = if resumes { "finish the interrupted restart of" } else { "restart" };
@@ -63,24 +60,12 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     })
 }
 
-/// Records the generation of the StatefulSet and the uids of the pods, separated by spaces.
-fn record(target: &Target, set: &BrokerSet, pods: &[&BrokerPod]) -> Step {
-    let uids: Vec<&str> = pods.iter().map(|pod| pod.uid.as_str()).collect();
-    let note = format!("{} {}", set.generation, uids.join(" "));
+fn record(target: &Target, pods: &[&BrokerPod]) -> Step {
+    let restart = Operation::Restart { old_pods: pods.iter().map(|pod| pod.uid.clone()).collect() };
 
-    Step::changes("record the restart", "on the StatefulSet, so that it can be resumed")
-        .run(restart::note(target, Some(&note)))
-        .done("restart recorded on the StatefulSet")
-}
-
-/// The uids of the pods that existed before an interrupted restart. The record is out of date if
-/// the StatefulSet has changed since, for example by an upgrade.
-fn recorded_uids(set: &BrokerSet) -> Option<Vec<&str>> {
-    let mut words = set.manifest["metadata"]["annotations"][RESTARTING].as_str()?.split(' ');
-    if words.next()?.parse() != Ok(set.generation) {
-        return None;
-    }
-    Some(words.collect())
+    Step::changes("record the restart", "in the journal, so that it can be resumed")
+        .record(target, move |journal| journal.operation = Some(restart.clone()))
+        .done("restart recorded in the journal")
 }
 
 fn wait_for_all(live: &Live) -> Step {

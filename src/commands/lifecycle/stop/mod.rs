@@ -13,6 +13,7 @@ use crate::release::live::Live;
 use crate::release::observe::{StateQuery, require_permissions_for};
 use crate::release::permissions::STOP_PERMISSIONS;
 use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
 
 pub(crate) mod planner;
 
@@ -45,7 +46,7 @@ pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
 
 pub(crate) fn plan(context: &Context, live: &Live) -> Result<Plan> {
     let timeout = context.timeout_or(live.release().profile.timeouts.boot);
-    let now = context.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+    let now = Timestamp(context.now().as_second());
     let plan = planner::stop(live, timeout, context.user(), now)?;
     require_permissions_for(plan.ops(), live, live.target())?;
     Ok(plan)

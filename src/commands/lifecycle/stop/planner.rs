@@ -16,10 +16,11 @@ use crate::operations::start;
 use crate::release::live::Live;
 use crate::release::refusals::{refusal, require_installed};
 use crate::system::secret::SecretKind;
+use crate::system::timestamp::Timestamp;
 use crate::system::units;
 use crate::text::{mqctl, text};
 
-/// Plans a stop. `user` and `now` (RFC 3339) are recorded on the StatefulSet.
+/// Plans a stop. `user` and `now` are recorded in the journal.
 ///
 /// # Errors
 /// There is no StatefulSet, or the data would not survive.
@@ -27,7 +28,7 @@ pub(crate) fn stop(
     live: &Live,
     timeout: Duration,
     user: String,
-    now: String,
+    now: Timestamp,
 ) -> Result<Plan, Failure> {
     let release = live.release();
     require_installed(release, live)?;
@@ -85,7 +86,7 @@ pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     }
 
     Ok(Plan {
-        summary: match &set.stopped {
+        summary: match &live.journal.stop {
             Some(stopped) => format!("start; {stopped}"),
             None => format!("start {brokers}"),
         },

@@ -10,7 +10,7 @@ use strum::IntoStaticStr;
 
 use super::last_run::LastRun;
 use crate::rabbitmq::pod_of;
-use crate::release::state::recovery_note::{is_broker_name, is_flag};
+use crate::release::journal::recovery::{is_broker_name, is_flag};
 use crate::system::pattern::pattern;
 use crate::system::secret::Fingerprint;
 use crate::system::timestamp::Timestamp;

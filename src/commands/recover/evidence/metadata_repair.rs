@@ -9,7 +9,7 @@
 use super::broker_reading::MetadataStore;
 use super::{BrokerEvidence, Evidence};
 
-pub use crate::release::state::recovery_note::MetadataRepair;
+pub use crate::release::journal::recovery::MetadataRepair;
 
 const KHEPRI_FLAG: &str = "khepri_db";
 

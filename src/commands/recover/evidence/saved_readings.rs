@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::ReadingSource;
 use super::broker_reading::{BrokerReading, MetadataStore};
 use crate::kube::objects::ConfigMap;
-use crate::release::state::recovery_note::with_note;
+use crate::kube::target::INSTANCE;
 use crate::system::timestamp::Timestamp;
 
 /// The key in the ConfigMap with the evidence.
@@ -145,7 +145,13 @@ impl SavedReadings {
             reading.cookie = None;
         }
 
-        let mut object = with_note(name, release, KEY, &saved);
+        let labels = json!({INSTANCE: release, "app.kubernetes.io/managed-by": "mqctl"});
+        let mut object = json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"name": name, "labels": labels},
+            "data": {KEY: serde_json::to_string(&saved).unwrap_or_default()},
+        });
         if let Some(version) = &self.version {
             object["metadata"]["resourceVersion"] = json!(version);
         }

@@ -34,18 +34,19 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
         }
     }
 
+    // The recovery may have run in the middle of another operation.
     let name = &input.release.profile.name;
-    Ok(Plan {
+    let next = if input.state.operation_around_recovery().is_some() { "abandon" } else { "doctor" };
+    let mut plan = Plan {
         summary: "abandon the interrupted recovery".to_owned(),
         warnings,
-        next_steps: vec![text![
-            "the recovery is abandoned.   ",
-            mqctl!["doctor", name],
-            "     ",
-            mqctl!["upgrade", name]
-        ]],
+        next_steps: vec![text!["Abandoned. Next: ", mqctl![next, name]]],
         ..recovery.into_plan(steps)
-    })
+    };
+    if let Some(request) = &mut plan.lease {
+        request.unfinished = None;
+    }
+    Ok(plan)
 }
 
 /// Returns a warning if data may be lost because brokers that were held back start with the others.

@@ -238,7 +238,6 @@ impl Recovery<'_> {
         let detail = "recreated with all its ordinals; running pods stay";
         let step = Step::changes(format!("StatefulSet {set}"), detail);
         statefulset::recreate(self.state, step, &[], &manifest)
-            .try_run(self.mark_statefulset())
             .done(format!("StatefulSet {set} has all its ordinals"))
     }
 }

@@ -21,14 +21,13 @@ use crate::engine::{Condition, ExpectedHealth, Plan, Step, StepId};
 use crate::error::Failure;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::{self, stateful_set};
-use crate::kube::op::Op;
+use crate::kube::recovery;
 use crate::kube::target::Target;
-use crate::kube::{annotations, recovery};
 use crate::operations::statefulset;
 use crate::profile::{Profile, Release};
 use crate::release::credentials::UnfinishedRotation;
+use crate::release::journal::{RecoveryInProgress, SavedStatefulSet};
 use crate::release::live::Live;
-use crate::release::state::recovery_note::{self, RecoveryInProgress, clear_note};
 use crate::release::state::{BrokerPod, ClusterState, PodState};
 use crate::system::units::{count, format_duration};
 use crate::text::{Text, mqctl, text};
@@ -201,7 +200,7 @@ impl<'a> Recovery<'a> {
     fn interruption_warning(&self) -> Option<Text> {
         let earlier = self.input.in_progress?.strategy;
         let effect = if earlier == self.input.strategy {
-            "this finishes it; another `--strategy` replaces it, and `--abandon` reverts it"
+            "this finishes it; another `--strategy` replaces it, and `mqctl abandon` reverts it"
         } else {
             "this replaces it"
         };
@@ -249,37 +248,29 @@ impl Recovery<'_> {
     }
 
     fn save_progress(&self) -> Step {
-        let note = RecoveryInProgress {
+        let progress = RecoveryInProgress {
             strategy: self.input.strategy,
             details: self.details.clone(),
-            stateful_set: self.desired.clone(),
+            stateful_set: SavedStatefulSet::new(&self.desired),
             by_chart: self.uses_chart_value(),
             copies: match self.input.in_progress {
                 Some(earlier) => earlier.copies,
                 None => self.wants_copies(),
             },
         };
-        let config_map = &self.names.evidence;
-        let object = note.object(config_map, self.input.release.name());
 
-        let title = format!("ConfigMap {config_map}");
-        Step::changes(title, "saves the progress and the final StatefulSet")
+        Step::changes("save the progress", "with the final StatefulSet, in the journal")
             .id(SAVE_PROGRESS)
-            .run(recovery::apply_note(self.target, &object))
-            .try_run(self.mark_statefulset())
-            .done(format!("progress saved in ConfigMap {config_map}"))
+            .record(self.target, move |journal| {
+                journal.recovery = Some(progress.clone());
+            })
+            .done("progress saved in the journal")
     }
 
     fn delete_progress(&self) -> Step {
-        let without_note = clear_note(&self.names.evidence, &self.target.release);
         Step::changes("delete the saved progress", "")
-            .run(recovery::annotate_recovery(self.target, None))
-            .run(recovery::apply_note(self.target, &without_note))
+            .record(self.target, |journal| journal.recovery = None)
             .done("saved progress deleted")
-    }
-
-    fn mark_statefulset(&self) -> Op {
-        recovery::annotate_recovery(self.target, Some(self.input.strategy.word()))
     }
 
     /// Adds the actions that recreate the StatefulSet. Pods that are not ready are recreated too,
@@ -292,7 +283,6 @@ impl Recovery<'_> {
     ) -> Step {
         let recreated = self.pods_where(|pod| pod.state != PodState::Ready && !stays(pod));
         statefulset::recreate(self.state, step, &recreated, manifest)
-            .try_run(self.mark_statefulset())
     }
 }
 
@@ -353,16 +343,13 @@ fn desired_statefulset(input: &RecoveryInput<'_>) -> Result<Value, Failure> {
         set["spec"]["podManagementPolicy"] = json!("Parallel");
     }
     set["spec"]["replicas"] = json!(input.state.size());
-    if let Some(Value::Object(annotations)) = set.pointer_mut("/metadata/annotations") {
-        annotations.remove(annotations::RECOVERY_ANNOTATION);
-    }
     Ok(set)
 }
 
 /// The StatefulSet as it was before any recovery changed it.
 fn original_statefulset(input: &RecoveryInput<'_>) -> Option<Value> {
     if let Some(earlier) = input.in_progress {
-        return Some(earlier.stateful_set.clone());
+        return Some(earlier.stateful_set.manifest().clone());
     }
     if let Some(live) = &input.state.stateful_set {
         return Some(live.manifest.clone());
@@ -373,7 +360,7 @@ fn original_statefulset(input: &RecoveryInput<'_>) -> Option<Value> {
     if input.state.pods.is_empty() {
         return None;
     }
-    recovery_note::saved_statefulset(input.state.evidence.get()?)
+    input.state.manifest()
 }
 
 /// Returns the step that makes the headless Service publish pods that are not ready, because

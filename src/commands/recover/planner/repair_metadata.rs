@@ -121,7 +121,7 @@ impl Recovery<'_> {
             return statefulset::apply(self.state, step, manifest);
         }
 
-        statefulset::recreate(self.state, step, &[], manifest).try_run(self.mark_statefulset())
+        statefulset::recreate(self.state, step, &[], manifest)
     }
 
     pub(super) fn image(&self) -> String {

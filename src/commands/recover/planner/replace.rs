@@ -173,7 +173,6 @@ impl Replacement<'_> {
 
         let step = Step::changes(format!("start {pod} without data"), "it joins the cluster");
         statefulset::apply(recovery.state, step, &recovery.desired)
-            .try_run(recovery.mark_statefulset())
             .wait(Condition::Booted(vec![pod.to_owned()]))
             .repeat(membership::join(recovery.target, pod, &peer))
             .wait(Condition::AllReady)

@@ -8,7 +8,6 @@ use crate::engine::Step;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
-use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::release::references;
 use crate::system::process::StdinPart;
@@ -36,7 +35,7 @@ impl Recovery<'_> {
             step = step.run(kubectl::apply(self.target, Kind::Secret, self.secret_named(secret)));
         }
         if let Some(note) = self.note_restored_secrets() {
-            step = step.run(note);
+            step.actions.extend(note.actions);
         }
         Ok(Some(step))
     }
@@ -44,7 +43,7 @@ impl Recovery<'_> {
     /// Notes the restored Secrets of the chart as outgoing. The next upgrade replaces them by
     /// mqctl's own Secret, and then deletes them. A chart that takes the credentials as values
     /// keeps its Secret, so there is nothing to note.
-    fn note_restored_secrets(&self) -> Option<Op> {
+    fn note_restored_secrets(&self) -> Option<Step> {
         let missing = self.input.missing_secrets;
         let annotations = &self.state.secret_annotations;
 
@@ -56,8 +55,7 @@ impl Recovery<'_> {
             return None;
         }
 
-        let outgoing = [annotations.outgoing.clone(), of_chart].concat();
-        Some(replaced_secrets::note(&outgoing, self.input.release))
+        replaced_secrets::keep_these(&of_chart, self.input.release)
     }
 
     fn knows_keys_of(&self, secret: &str) -> bool {
@@ -88,7 +86,7 @@ impl Recovery<'_> {
         }
 
         let outgoing =
-            [self.state.secret_annotations.outgoing.as_slice(), self.input.outgoing].concat();
+            [self.state.journal.replaced_secrets.as_slice(), self.input.outgoing].concat();
         replaced_secrets::delete_secrets(outgoing, self.input.release)
     }
 }

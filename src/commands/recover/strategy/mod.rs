@@ -6,7 +6,7 @@ use super::evidence::broker_reading::MetadataStore;
 use super::evidence::metadata_repair::MetadataRepair;
 use super::evidence::{Conclusion, Evidence};
 
-pub use crate::release::state::recovery_note::{Strategy, StrategyDetails};
+pub use crate::release::journal::recovery::{Strategy, StrategyDetails};
 
 mod damaged_files;
 mod khepri;

@@ -1,37 +1,13 @@
 //! The last strategy that timed out. It is not recommended again as long as a broker fails to
 //! start.
 
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
-
-use super::{Strategy, StrategyOption};
+use super::StrategyOption;
 use crate::commands::recover::evidence::broker_reading::BrokerReading;
 use crate::commands::recover::evidence::{BrokerEvidence, Evidence};
-use crate::kube::objects::ConfigMap;
 use crate::rabbitmq::BootPhase;
-use crate::release::state::recovery_note::with_note;
-use crate::system::timestamp::Timestamp;
-
-/// The note's key in the ConfigMap with the evidence.
-const KEY: &str = "tried.json";
-
-/// A strategy that ran into its time limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TimedOutStrategy {
-    pub strategy: Strategy,
-    pub at: Timestamp,
-}
+use crate::release::journal::TimedOutStrategy;
 
 impl TimedOutStrategy {
-    pub fn read(config_map: &ConfigMap) -> Option<Self> {
-        serde_json::from_str(config_map.data.get(KEY)?).ok()
-    }
-
-    /// Returns the part of the ConfigMap that belongs to the note.
-    pub fn object(self, name: &str, release: &str) -> Value {
-        with_note(name, release, KEY, &self)
-    }
-
     /// Returns why the strategy does not help, if the brokers that it started fail instead of
     /// waiting or booting. `restarting` contains pods with more than one restart, because their
     /// containers run for a while between two crashes.

@@ -80,12 +80,13 @@ fn follow_fix(world: &World, code: &str) {
     world.assert_healthy();
 }
 
+const ABANDON: [&str; 4] = ["abandon", NAME, "--confirm", NAME];
+
 pub(super) fn kills(release: &mut Release) {
     let Release { world, ledger, .. } = &*release;
     ledger.write_through("mq-0");
 
     kill_after(world, &CREATE, "broker stopped");
-    world.mqctl(&["unlock", NAME, "--yes"]).expect(78).assert_stderr(&["--abandon"]);
     follow_fix(world, "UNFINISHED");
 
     let mut run = world.start(&CREATE);
@@ -98,12 +99,12 @@ pub(super) fn kills(release: &mut Release) {
     world.mqctl(&CREATE).expect(0);
 
     kill_after(world, &VERIFY, "created");
-    mqctl(world, &VERIFY, &["--abandon"]).expect(0);
+    world.mqctl(&ABANDON).expect(0).assert_stderr(&["-verify-", "deleted"]);
 
     world.purge();
     kill_after(world, &RESTORE, "helper pods created");
     world.mqctl(&["install", NAME, "--yes"]).expect(78).assert_stderr(&["a restore"]);
-    mqctl(world, &RESTORE, &["--abandon"]).expect(0);
+    world.mqctl(&ABANDON).expect(0);
     assert_eq!(world.namespace.names("persistentvolumeclaims,pods"), [""; 0]);
 
     for step in ["restore noted", "volumes created", "brokers deleted", "helper pods deleted"] {

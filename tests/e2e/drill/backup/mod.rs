@@ -9,7 +9,7 @@ mod volumes;
 use serde_json::json;
 
 use super::advice::shell;
-use super::ledger::Loss;
+use super::ledger::{DELAY, Loss, RETRY};
 use super::release::Release;
 use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::harness::family::Family;
@@ -93,7 +93,16 @@ pub(super) fn round_trip(release: &mut Release) -> Vec<String> {
     // The restore must undo this.
     world.namespace.shell(world.pod(0), "rabbitmqctl delete_queue quorum");
 
-    world.mqctl(&RESTORE).expect(0);
+    // The balance doesn't follow dead letters yet, so it may miss a message that has left the delay
+    // chain just before its broker stopped. The audit below checks that the message has arrived.
+    let restored = mqctl(world, &RESTORE, &["-o", "json"]);
+    let report = restored.json();
+    let balances = report["queues"].as_array().into_iter().flatten();
+    let mut short = balances.filter(|queue| queue["isLost"] == true).peekable();
+    let exit_code = if short.peek().is_some() { 3 } else { 0 };
+    assert!(short.all(|queue| queue["name"] == DELAY || queue["name"] == RETRY), "{report:#}");
+    restored.expect(exit_code);
+
     world.assert_healthy();
     assert_no_trace(world);
     if has_changes {

@@ -48,7 +48,8 @@ fn move_to(release: &mut Release, storage: &Value, kills: &[&str]) {
         assert!(plan.contains("~ storage.size"), "{plan}");
         for step in kills {
             kill_after(world, &UPGRADE, step);
-            world.mqctl(&["unlock", NAME, "--yes"]).expect(78);
+            let plan = world.mqctl(&["abandon", NAME, "--dry-run"]).expect(0).stdout;
+            assert!(plan.contains("each on the volume that has its data"), "{plan}");
         }
         let upgrade = world.mqctl(&UPGRADE).expect(0);
 

@@ -27,7 +27,7 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            evidence: &["the rotation of the password", "--abandon"],
+            evidence: &["the rotation of the password", "mqctl abandon"],
             ..Fault::new("mqctl is killed in a rotation", ONE_BROKER, killed_rotation, "UNFINISHED")
         },
         Fault {

@@ -1,12 +1,6 @@
-//! The record of the operation in progress: an annotation of the Lease of the release.
-//!
-//! mqctl writes it together with the Lease, before the first change. If the operation is
-//! interrupted, the Lease stays, and tells later commands what is half done.
+//! The kinds of operations that can leave a release half changed, and which of them may follow which.
 
 use serde::{Deserialize, Serialize};
-
-/// The annotation. Its value is the JSON of an [`OperationKind`].
-pub(super) const OPERATION: &str = "mqctl/operation";
 
 /// A change of a release that takes several steps.
 ///
@@ -52,10 +46,7 @@ impl OperationKind {
             return true;
         }
 
-        let deploys = matches!(
-            next,
-            Self::Install | Self::InstallWithoutChart | Self::Upgrade | Self::Scale(_)
-        );
+        let deploys = next.deploys() && *next != Self::RecreateStatefulSet;
         let deletes = *next == Self::Delete;
         match self {
             Self::Install
@@ -93,9 +84,24 @@ impl OperationKind {
         )
     }
 
-    /// Whether the operation saves data from its first change to its last, such as a new password
-    /// or the path of a backup. That data must outlive a Lease, and serves as the record.
-    pub(crate) fn saves_data(&self) -> bool {
-        matches!(self, Self::Rebuild | Self::Restore | Self::Recover | Self::RotatePassword)
+    /// Whether the operation applies the profile.
+    pub(crate) fn deploys(&self) -> bool {
+        matches!(
+            self,
+            Self::Install
+                | Self::InstallWithoutChart
+                | Self::Upgrade
+                | Self::RecreateStatefulSet
+                | Self::Scale(_)
+        )
+    }
+
+    /// Whether a step of the operation records it together with its data, such as the path of a
+    /// backup. The engine records all others before their first step.
+    pub(crate) fn records_itself(&self) -> bool {
+        matches!(
+            self,
+            Self::Restart | Self::Rebuild | Self::Restore | Self::Recover | Self::RotatePassword
+        )
     }
 }

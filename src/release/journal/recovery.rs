@@ -1,27 +1,20 @@
-//! The note about a recovery in progress, saved in the cluster so that any later run can continue
-//! it.
+//! What the journal records about a recovery, so that any later run can continue it.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use strum::IntoStaticStr;
 
-use crate::kube::objects::ConfigMap;
+use super::SavedStatefulSet;
+use crate::system::timestamp::Timestamp;
 use crate::system::units::is_dns_name;
-
-/// The note's key in the ConfigMap with the evidence.
-const NOTE_KEY: &str = "recovery.json";
-/// The key of a StatefulSet that an upgrade recreates.
-const STATEFUL_SET_KEY: &str = "stateful-set.json";
 
 /// The strategy that is running, and what must be restored in the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecoveryInProgress {
     pub strategy: Strategy,
-    #[serde(rename = "way")]
     pub details: StrategyDetails,
     /// The StatefulSet as it must be after the recovery. For a while this may be the only copy.
-    pub stateful_set: Value,
+    pub stateful_set: SavedStatefulSet,
     /// The last revision of the Helm release may have the chart's value for a force boot switched
     /// on.
     #[serde(default)]
@@ -31,44 +24,11 @@ pub struct RecoveryInProgress {
     pub copies: bool,
 }
 
-impl RecoveryInProgress {
-    /// Reads the note from the ConfigMap. Names are used in scripts, so an invalid one gives
-    /// `None`.
-    pub fn read(config_map: &ConfigMap) -> Option<Self> {
-        let note: Self = serde_json::from_str(config_map.data.get(NOTE_KEY)?).ok()?;
-        note.details.has_valid_names().then_some(note)
-    }
-
-    /// The part of the ConfigMap that belongs to the note. The evidence in it has another field
-    /// manager.
-    pub fn object(&self, name: &str, release: &str) -> Value {
-        with_note(name, release, NOTE_KEY, self)
-    }
-}
-
-/// The StatefulSet that an upgrade has saved until Helm recreates it.
-pub fn saved_statefulset(config_map: &ConfigMap) -> Option<Value> {
-    serde_json::from_str(config_map.data.get(STATEFUL_SET_KEY)?).ok()
-}
-
-/// The part of the ConfigMap that saves this StatefulSet.
-pub fn save_statefulset(name: &str, release: &str, set: &Value) -> Value {
-    with_note(name, release, STATEFUL_SET_KEY, set)
-}
-
-/// The ConfigMap with one note, as JSON under this key.
-pub(crate) fn with_note(name: &str, release: &str, key: &str, note: &impl Serialize) -> Value {
-    let mut object = clear_note(name, release);
-    object["data"] = json!({key: serde_json::to_string(note).unwrap_or_default()});
-    object
-}
-
-/// The ConfigMap without any note. If it is applied, the API server removes the field manager's
-/// earlier note.
-pub fn clear_note(name: &str, release: &str) -> Value {
-    let labels =
-        json!({"app.kubernetes.io/instance": release, "app.kubernetes.io/managed-by": "mqctl"});
-    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "labels": labels}})
+/// A strategy that ran into its time limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimedOutStrategy {
+    pub strategy: Strategy,
+    pub at: Timestamp,
 }
 
 /// A way to start a cluster again after an outage.
@@ -128,7 +88,6 @@ pub struct StrategyDetails {
     /// Members whose volumes are lost.
     pub lost: Vec<String>,
     /// Those members of `lost` that have started as separate brokers since.
-    #[serde(rename = "strangers")]
     pub separate_brokers: Vec<String>,
     /// The volume of the replaced broker is out of reach, so it gets a new one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -139,10 +98,13 @@ pub struct StrategyDetails {
 }
 
 impl StrategyDetails {
+    pub(super) fn pods(&self) -> impl Iterator<Item = &String> {
+        self.first.iter().chain(&self.lost).chain(&self.separate_brokers)
+    }
+
     /// Whether all names of pods, brokers and feature flags are valid.
     pub(crate) fn has_valid_names(&self) -> bool {
-        let mut pods = self.first.iter().chain(&self.lost).chain(&self.separate_brokers);
-        pods.all(|pod| is_dns_name(pod))
+        self.pods().all(|pod| is_dns_name(pod))
             && self.repair.as_ref().is_none_or(MetadataRepair::has_valid_names)
     }
 }

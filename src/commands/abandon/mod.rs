@@ -1,0 +1,152 @@
+//! `mqctl abandon NAME`
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::commands::deploy::steps::repair_record;
+use crate::commands::{backup, credentials, recover};
+use crate::context::Context;
+use crate::context::operation::OperationKind;
+use crate::engine::Plan;
+use crate::error::exit_code::ExitCode;
+use crate::helm::HelmRelease;
+use crate::profile::Release;
+use crate::rabbitmq::{self, BrokerStatus};
+use crate::release::journal::Problem;
+use crate::release::live::Live;
+use crate::release::observe::{StateQuery, require_permissions_for, require_readable_journal};
+use crate::release::permissions::{ABANDON_PERMISSIONS, STOP_PERMISSIONS};
+use crate::release::{self, discovery, helm_records};
+use crate::system::secret::SecretStore;
+
+mod planner;
+
+/// Give up an interrupted command, and leave the release in working order
+///
+/// Use this if you don't want to finish what a killed or failed command has begun. mqctl starts the
+/// brokers that it has stopped, restores a deleted StatefulSet, rolls back an interrupted Helm
+/// operation, and returns to the old password or Erlang cookie. The plan shows which of these are
+/// needed. If another command has to follow, such as `mqctl install`, mqctl prints it.
+///
+/// This also takes the lock away from an mqctl process that hangs, and replaces a damaged journal.
+/// A process that was killed doesn't need that: the next command takes over its lock, at once on
+/// the same computer, or after 45 seconds on another one.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl abandon prodmq --dry-run     show what would be undone
+  mqctl abandon prodmq               show the plan and ask")]
+pub struct AbandonArgs {
+    /// Name of a profile, or of a release in the cluster
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+}
+
+pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
+    let name = args.name.as_deref();
+    let release = discovery::load(context, name)?;
+    context.require_tools_for(&release.target)?;
+    let mut live = observe(context, &release)?;
+
+    if let Some(problem) = live.stored_journal.problem() {
+        return replace_journal(context, &live, problem);
+    }
+
+    // The other process has to stop before anything of its work is undone.
+    let is_locked = live.lease.as_ref().is_some_and(|lease| !lease.is_expired);
+    if is_locked && live.operation().is_some() {
+        let plan = planner::stop_holder(&live, context.now());
+        if context.globals.dry_run {
+            return context.run_plan(&plan, &mut SecretStore::default());
+        }
+
+        let exit_code = context.run_secondary_plan(&plan, &mut SecretStore::default())?;
+        if exit_code != ExitCode::Success {
+            return Ok(exit_code);
+        }
+        live = observe(context, &release)?;
+    }
+
+    let plan = match live.operation() {
+        Some(OperationKind::Recover) => return recover::abandon(context, name),
+        Some(OperationKind::RotatePassword | OperationKind::RotateCookie) => {
+            return credentials::rotate::abandon::run(context, name, &live);
+        }
+        Some(OperationKind::Backup) => backup::create::abandon(context, &release)?,
+        Some(OperationKind::MoveVolumes) => backup::move_volumes::settle(context, &release)?,
+        Some(OperationKind::Restore) => backup::restore::abandon(context, &release)?,
+        _ => return undo(context, live),
+    };
+    context.run_plan(&Plan { command: "abandon", ..plan }, &mut SecretStore::default())
+}
+
+fn observe(context: &Context, release: &Release) -> Result<Live> {
+    let permissions = [&ABANDON_PERMISSIONS[..], &STOP_PERMISSIONS].concat();
+    let live = Live::observe(&context.tools, &StateQuery::new(release, &permissions))?;
+    require_readable_journal(&live)?;
+    Ok(live)
+}
+
+fn replace_journal(context: &Context, live: &Live, problem: &Problem) -> Result<ExitCode> {
+    let Release { profile, target, names } = live.release();
+    match problem {
+        Problem::Damaged(_) | Problem::Newer(_) => {
+            context.run_plan(&planner::replace_journal(live, problem), &mut SecretStore::default())
+        }
+        Problem::Foreign | Problem::Unverified(_) => {
+            Err(problem.refusal(target, &names.journal, &profile.name).into())
+        }
+    }
+}
+
+/// Abandons the operations that need no special knowledge to be undone.
+fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
+    let release = live.release().clone();
+
+    // If Helm cannot use a record, the commands that clear the release make it worse.
+    if live.release.get().is_some_and(HelmRelease::pending) {
+        let records = helm_records::fetch(&context.tools, &release)?;
+        if let Some(refusal) = repair_record::refusal(&release, &records, "upgrade") {
+            return Err(refusal.into());
+        }
+    }
+
+    let timeout = context.timeout_or(release.profile.timeouts.boot);
+    let plan = planner::undo(&live, &ask_brokers(context, &live), timeout)?;
+    if plan.steps.is_empty()
+        && let Some(plan) = backup::verify::abandon(context, &release)?
+    {
+        return context.run_plan(&Plan { command: "abandon", ..plan }, &mut SecretStore::default());
+    }
+    require_permissions_for(plan.ops(), &live, &release.target)?;
+
+    // A login needs the password. The other steps must work even if the profile's is wrong.
+    let mut secrets = live.secret.take().unwrap_or_default();
+    if !live.secret_annotations.exists && planner::restarts_brokers(&live) {
+        secrets = release::credentials::local(context, &release.profile)?.secrets;
+    }
+    context.run_plan(&plan, &mut secrets)
+}
+
+/// A deploy with fewer brokers may have stopped one within its pod. Only the brokers can tell.
+fn ask_brokers(context: &Context, live: &Live) -> Vec<(String, BrokerStatus)> {
+    if !live.operation().is_some_and(|kind| kind.deploys()) {
+        return Vec::new();
+    }
+
+    let no_secrets = SecretStore::default();
+    let username = &live.release().profile.credentials.username;
+    let calls = rabbitmq::StatusQuery::default().commands(
+        live.target(),
+        live.running(),
+        username,
+        &no_secrets,
+    );
+
+    let replies = context.tools.run_all(&calls, &no_secrets);
+    let statuses = replies.into_iter().map(|reply| rabbitmq::read(&reply.ok()?).ok());
+    live.running()
+        .zip(statuses)
+        .filter_map(|(pod, status)| Some((pod.to_owned(), status?)))
+        .collect()
+}

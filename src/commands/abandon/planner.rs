@@ -1,0 +1,246 @@
+//! Plans to remove the lock of another mqctl process, and to undo what it has left half done.
+
+use std::time::Duration;
+
+use crate::commands::deploy::steps::pending_release;
+use crate::commands::lifecycle::stop;
+use crate::context::operation::OperationKind;
+use crate::engine::lease::WaitForHolderToStop;
+use crate::engine::{Condition, LeaseRequest, Plan, Step};
+use crate::error::Failure;
+use crate::helm::HelmRelease;
+use crate::operations::{roll, start, statefulset};
+use crate::profile::Release;
+use crate::rabbitmq::membership::{self, Placement};
+use crate::rabbitmq::{BrokerStatus, pod_of};
+use crate::release::journal::{Journal, Problem};
+use crate::release::live::Live;
+use crate::release::state::Baseline;
+use crate::text::{Text, mqctl, text};
+
+/// Plans to take the Lease from a process that may still be running an operation.
+pub(super) fn stop_holder(live: &Live, now: jiff::Timestamp) -> Plan {
+    let mut steps = Vec::from_iter(remove_lock(live));
+    if !live.lease.as_ref().is_some_and(|lease| lease.is_stale(now)) {
+        let step = Step::reads("let the other process stop", "it notices within 20 seconds");
+        steps.push(step.action(WaitForHolderToStop).done("the other process has had time to stop"));
+    }
+
+    // The holder keeps changing the release until then.
+    let request = LeaseRequest { baseline: Baseline::default(), ..take_over(live) };
+    Plan {
+        summary: "remove the lock; a second plan then undoes the operation".to_owned(),
+        lease: Some(request),
+        ..Plan::new("abandon", live.release(), live, steps)
+    }
+}
+
+/// Plans to start over with an empty journal. Whatever the old one knew is lost, so this needs the
+/// release name.
+pub(super) fn replace_journal(live: &Live, problem: &Problem) -> Plan {
+    let Release { profile, target, names } = live.release();
+    let show = target.kubectl(&["get", "configmap", &names.journal, "--output", "yaml"]);
+
+    let mut steps = Vec::from_iter(remove_lock(live));
+    steps.push(
+        Step::destroys("replace the journal", format!("it {problem}"))
+            .effects(vec![
+                "the history is lost, and an interrupted operation can no longer be resumed".into(),
+            ])
+            .done("journal replaced"),
+    );
+
+    let journal = live.stored_journal.with_content(Journal::default());
+    Plan {
+        summary: "start a new journal".to_owned(),
+        warnings: vec![text!["to keep a copy of the old one, first run: ", show]],
+        next_steps: vec![text!["The journal is new. Next: ", mqctl!["doctor", profile.name]]],
+        lease: Some(LeaseRequest { journal, ..take_over(live) }),
+        ..Plan::new("abandon", live.release(), live, steps)
+    }
+}
+
+/// Plans to undo the operation in progress. The plan is empty if there is none, the release isn't
+/// locked, and no Helm operation was interrupted.
+///
+/// # Errors
+/// The release has to be uninstalled, and Kubernetes would delete its volumes.
+pub(super) fn undo(
+    live: &Live,
+    statuses: &[(String, BrokerStatus)],
+    timeout: Duration,
+) -> Result<Plan, Failure> {
+    let mut repairs = Vec::from_iter(pending_release::clear(live, false)?);
+    if !is_being_uninstalled(live) {
+        repairs.extend(restore_stateful_set(live));
+        repairs.extend(bring_back_stopped_brokers(live, statuses));
+
+        // If the brokers can't start, `next_steps` leads to the command that says why.
+        match restarts_brokers(live).then(|| stop::planner::start(live, timeout)) {
+            Some(Ok(start)) => repairs.extend(start.steps),
+            _ if live.operation().is_some() => repairs.extend(start::withdraw_announcement(live)),
+            _ => {}
+        }
+    }
+
+    // A running holder may go on changing the release. That matters only if this plan changes it too.
+    let baseline = if repairs.is_empty() { Baseline::default() } else { live.baseline.clone() };
+
+    let mut steps = Vec::from_iter(remove_lock(live));
+    steps.extend(repairs);
+    let unfinished = live.unfinished(&live.release().profile);
+    if unfinished.is_some() {
+        let step = Step::changes("end the operation", "in the journal; its other changes stay");
+        steps.push(step.done("operation ended"));
+    }
+
+    let plan = Plan {
+        summary: unfinished.map_or("remove the lock".to_owned(), |it| it.description),
+        warnings: Vec::from_iter(running_helm_warning(live)),
+        no_change_message: "nothing to abandon: no command was interrupted".into(),
+        next_steps: next_steps(live),
+        timeout,
+        lease: Some(LeaseRequest { baseline, ..take_over(live) }),
+        ..Plan::new("abandon", live.release(), live, steps)
+    };
+    Ok(plan.abandoning())
+}
+
+/// mqctl takes over the Lease, even from a running process, and releases it at the end. No other
+/// process can acquire it in between.
+fn take_over(live: &Live) -> LeaseRequest {
+    LeaseRequest { from: live.lease.clone(), ..LeaseRequest::on(live.release(), live) }
+}
+
+fn remove_lock(live: &Live) -> Option<Step> {
+    let lease = live.lease.as_ref()?;
+    let title = format!("Lease {}", live.names().lease);
+
+    let mut step = Step::changes(&title, format!("held by {lease}"));
+    if lease.is_expired {
+        step.detail += "; that process has ended";
+    } else {
+        let warning =
+            "the process that holds the lock may still run; it stops after its current step";
+        step.warnings.push(warning.into());
+    }
+    Some(step.done(format!("{title} removed")))
+}
+
+/// mqctl cannot see the processes of other computers.
+fn running_helm_warning(live: &Live) -> Option<Text> {
+    let pending = live.release.get().filter(|release| release.pending())?;
+    let is_holder_dead = live.lease.as_ref().is_some_and(|lease| lease.is_expired);
+
+    let warning =
+        format!("make sure that no Helm process is running: the release is `{}`", pending.status);
+    (!is_holder_dead).then(|| warning.into())
+}
+
+fn is_being_uninstalled(live: &Live) -> bool {
+    live.release.get().is_some_and(HelmRelease::needs_uninstall)
+}
+
+/// Whether the operation has stopped brokers by scaling the StatefulSet down. A start hasn't, and
+/// abandoning it must not finish it.
+pub(super) fn restarts_brokers(live: &Live) -> bool {
+    let is_scaled_down = live.stateful_set.as_ref().is_some_and(|set| set.replicas < live.size());
+    is_scaled_down && live.operation().is_some_and(|kind| kind != OperationKind::Start)
+}
+
+/// Restores the StatefulSet that an interrupted upgrade has deleted in order to recreate it.
+fn restore_stateful_set(live: &Live) -> Option<Step> {
+    live.journal.saved_stateful_set.as_ref()?;
+    let title = format!("StatefulSet {}", live.names().stateful_set);
+
+    let Some(saved) = live.awaits_stateful_set() else {
+        let step = Step::changes(format!("drop the saved copy of {title}"), "");
+        return Some(statefulset::drop_saved_copy(live, step).done("saved copy dropped"));
+    };
+    let step = Step::changes(&title, "restored as it was before the upgrade; pods keep running");
+    Some(statefulset::restore(live, step, &saved).done(format!("{title} restored")))
+}
+
+/// A broker that leaves the cluster is first stopped within its pod, and then forgotten. If its pod
+/// is still there, only a new one can bring it back.
+fn bring_back_stopped_brokers(live: &Live, statuses: &[(String, BrokerStatus)]) -> Vec<Step> {
+    let target = live.target();
+    let Some((peer_pod, peer)) = statuses.iter().find(|(_, it)| it.running == Some(true)) else {
+        return Vec::new();
+    };
+    let Some(members) = &peer.members else { return Vec::new() };
+
+    let stopped = statuses
+        .iter()
+        .filter(|(pod, status)| status.is_stopped == Some(true) && live.names().pods.contains(pod));
+
+    let mut steps = Vec::new();
+    for (pod, _) in stopped {
+        let mut step = Step::changes(format!("restart {pod}"), "its broker was stopped");
+        let is_forgotten = members.iter().all(|member| pod_of(member) != *pod);
+        if is_forgotten {
+            // With its old data, the broker would still believe that it's a member.
+            step.detail = "the cluster has forgotten it, so it joins as a new broker".to_owned();
+            step = step.run(membership::leave(target, pod, &peer.node, &[]));
+        }
+
+        let pods = vec![pod.clone()];
+        step = roll::delete_stuck_pods(live, step, &pods);
+        if is_forgotten {
+            let join = membership::join(target, pod, &peer.node);
+            step = step.wait(Condition::Booted(pods.clone())).repeat(join);
+        }
+        steps.push(step.wait(Condition::Ready(pods)).done(format!("{pod} is back")));
+    }
+
+    if !steps.is_empty() {
+        let place = membership::place_members(target, peer_pod, live.size(), Placement::AllQueues);
+        let detail = "quorum queues and streams get one on each broker";
+        steps.push(Step::changes("add queue members", detail).repeat(place).done("members added"));
+    }
+    steps
+}
+
+/// Names the one command that makes the release whole, if this plan doesn't.
+fn next_steps(live: &Live) -> Vec<Text> {
+    let profile = &live.release().profile;
+    let name = &profile.name;
+    let operation = live.operation();
+
+    let old_size = live.journal.unfinished_changes().find(|change| change.field == "replicas");
+    let old_size = old_size.and_then(|change| change.old.first()?.parse::<u32>().ok());
+    let is_incomplete = is_being_uninstalled(live)
+        || live.manifest().is_none()
+        || matches!(
+            operation,
+            Some(OperationKind::Delete | OperationKind::Purge | OperationKind::Rebuild)
+        );
+    let is_stopped = live.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
+
+    let next = match old_size {
+        _ if is_incomplete && profile.discovered.is_none() => mqctl!["install", name],
+        _ if is_stopped && !restarts_brokers(live) => live.start_command(profile),
+        Some(brokers) if operation.is_some() => mqctl!["scale", name, brokers],
+        _ => mqctl!["status", name],
+    };
+    let mut lines = vec![text!["Abandoned. Next: ", next]];
+
+    if let Some(file) = live.journal.rebuild().and_then(|rebuild| rebuild.backup.as_ref()) {
+        lines.push(format!("The definitions of the old cluster are in {}", file.display()).into());
+    }
+    match operation {
+        Some(OperationKind::Migrate) => lines.push(text![
+            "Shovels that exist keep moving messages. To finish the migration: ",
+            mqctl!["migrate", name]
+        ]),
+        Some(OperationKind::StartWithNewCookie) => {
+            lines.push("The old Erlang cookie was already gone, so the new one stays.".into());
+        }
+        Some(_) if live.journal.unfinished_changes().next().is_some() => lines.push(text![
+            "The profile still has the change. To see its old values: ",
+            mqctl!["history", name]
+        ]),
+        _ => {}
+    }
+    lines
+}

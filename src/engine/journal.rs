@@ -1,0 +1,302 @@
+//! Writes the journal while a plan runs: its beginning, the progress that steps record, and its end.
+//!
+//! Each write names the version that it replaces, so it can't overwrite that of another process.
+
+use std::fmt;
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use super::execution::Execution;
+use super::report::ExecutionReport;
+use super::{Action, LeaseRequest, Plan, Task};
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::context::operation::OperationKind;
+use crate::error::{ErrorKind, kind_of};
+use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::release::journal::{Entry, Journal, Operation, Outcome, StoredJournal};
+use crate::release::live::Live;
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+use crate::ui::output;
+
+/// Returns the action that changes the journal of this release. The plan must lock that release.
+pub(crate) fn record(
+    target: &Target,
+    edit: impl Fn(&mut Journal) + Send + Sync + 'static,
+) -> Action {
+    Record { release: target.release.clone(), edit: Arc::new(edit) }.into()
+}
+
+struct Record {
+    release: String,
+    edit: Arc<dyn Fn(&mut Journal) + Send + Sync>,
+}
+
+impl fmt::Debug for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Record({})", self.release)
+    }
+}
+
+impl Task for Record {
+    /// Like the Lease, the journal is written by every plan, so no step lists those calls.
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        run.record(&self.release, &*self.edit)
+    }
+}
+
+impl Execution<'_> {
+    /// Changes the journal of this release.
+    pub(crate) fn record(&mut self, release: &str, edit: &dyn Fn(&mut Journal)) -> Result<()> {
+        let lock = self.lock;
+        let mut writers = self.journals.writers.iter_mut();
+        let Some(writer) = writers.find(|writer| writer.target.release == release) else {
+            return Ok(());
+        };
+        writer.write(edit, &|| lock.confirm())
+    }
+}
+
+/// Changes the journal outside of a plan, and without the Lease.
+pub(crate) fn edit(context: &Context, live: &Live, edit: impl Fn(&mut Journal)) -> Result<()> {
+    let request = LeaseRequest::on(live.release(), live);
+    Writer::new(context, live.target(), &request).write(&edit, &|| Ok(()))
+}
+
+/// The journals of the releases that a plan locks.
+#[derive(Default)]
+pub(crate) struct Journals<'a> {
+    writers: Vec<Writer<'a>>,
+    /// The operation that the plan runs.
+    operation: Option<OperationKind>,
+    /// Its entry in the history. `None` for a plan that only gathers evidence.
+    entry: Option<Entry>,
+    has_begun: bool,
+}
+
+impl<'a> Journals<'a> {
+    /// `operation` is `None` for a plan that only prepares the operation of the command.
+    pub(super) fn new(
+        context: &'a Context,
+        plan: &'a Plan,
+        operation: Option<&OperationKind>,
+        secrets: &SecretStore,
+    ) -> Self {
+        let Some(own) = &plan.lease else { return Self::default() };
+        let others = own.additional.iter().map(|other| (&other.target, &other.claim));
+        let writers = std::iter::once((&plan.target, own)).chain(others);
+
+        let entry = Entry {
+            time: Timestamp(context.now().as_second()),
+            user: context.user(),
+            command: describe_command(context),
+            summary: plan.summary.clone(),
+            changes: plan.notes.profile_changes.clone(),
+            outcome: None,
+        };
+        Self {
+            writers: writers
+                .map(|(target, request)| Writer::new(context, target, request))
+                .collect(),
+            operation: plan.operation.as_ref().or(operation).cloned(),
+            entry: Some(entry.sanitized(|text| secrets.redact(text))),
+            has_begun: false,
+        }
+    }
+
+    /// Records the operation and its entry in the history, unless that has been done.
+    /// `confirm_lock` fails if this process has lost the Lease.
+    pub(super) fn begin(&mut self, confirm_lock: &dyn Fn() -> Result<()>) -> Result<()> {
+        let Some(entry) = self.entry.as_ref().filter(|_| !self.has_begun) else { return Ok(()) };
+        let operation = self.operation.as_ref().filter(|kind| !kind.records_itself());
+
+        let begin = |journal: &mut Journal| {
+            journal.add_entry(entry.clone());
+
+            // These stay until the plan that replaces them has succeeded, because no broker may
+            // start on what they have left.
+            let must_stay = matches!(
+                journal.operation_kind(),
+                Some(OperationKind::Rebuild | OperationKind::Restore)
+            );
+            if let Some(kind) = operation.filter(|_| !must_stay) {
+                journal.operation = Some(Operation::Plain(kind.clone()));
+            }
+        };
+        for writer in &mut self.writers {
+            writer.write(&begin, confirm_lock)?;
+        }
+        self.has_begun = true;
+        Ok(())
+    }
+
+    /// Records how the plan has ended, and ends its operation unless that is left half done. A
+    /// failure here must not hide the result of the plan, so it's only a warning.
+    pub(super) fn end(&mut self, report: &ExecutionReport, confirm_lock: &dyn Fn() -> Result<()>) {
+        let Some(entry) = &self.entry else { return };
+        let ended = Entry { outcome: Some(outcome_of(report)), ..entry.clone() };
+        let operation = self.operation.as_ref();
+
+        for writer in &mut self.writers {
+            // A plan without changes writes nothing, unless it finds an operation complete.
+            let request = writer.request;
+            let finds_complete = request.record.is_some()
+                && request.ends_operation(operation)
+                && report.failed.is_none();
+            if writer.is_deleted || !(self.has_begun || finds_complete) {
+                continue;
+            }
+
+            let end = |journal: &mut Journal| {
+                match journal.history.iter_mut().rfind(|other| *other == entry) {
+                    Some(own) => own.clone_from(&ended),
+                    None => journal.add_entry(ended.clone()),
+                }
+                if request.ends_operation(operation) {
+                    end_operation(journal, request, operation, report);
+                }
+            };
+            if let Err(error) = writer.write(&end, confirm_lock) {
+                output::print_warning(format!("the result is missing from the journal: {error:#}"));
+            }
+        }
+    }
+
+    /// Deletes the journals, and writes none afterwards.
+    pub(crate) fn delete(&mut self) -> Result<()> {
+        for writer in &mut self.writers {
+            let object = Kind::ConfigMap.named(&writer.request.journal_name);
+            let delete = kubectl::delete(writer.target, &[object]);
+
+            let reply = writer.context.tools.run(delete.command(), &SecretStore::default())?;
+            if !reply.success() {
+                return Err(kubectl::from_output("kubectl delete", &reply).into());
+            }
+            writer.is_deleted = true;
+        }
+        Ok(())
+    }
+}
+
+/// The command without its arguments, which may contain secrets, but with what makes it another
+/// operation.
+fn describe_command(context: &Context) -> String {
+    let command = &context.globals.command;
+    match context.operation {
+        Some(OperationKind::Scale(brokers)) => format!("{command} {brokers}"),
+        Some(OperationKind::Purge) => format!("{command} --purge"),
+        Some(OperationKind::RotateCookie) => format!("{command} --cookie"),
+        _ => command.clone(),
+    }
+}
+
+fn outcome_of(report: &ExecutionReport) -> Outcome {
+    match &report.failed {
+        _ if report.has_losses() => Outcome::DataMissing,
+        Some((_, error)) if kind_of(error) == ErrorKind::Interrupted => Outcome::Interrupted,
+        Some(_) => Outcome::Failed,
+        None => Outcome::Succeeded,
+    }
+}
+
+fn end_operation(
+    journal: &mut Journal,
+    request: &LeaseRequest,
+    operation: Option<&OperationKind>,
+    report: &ExecutionReport,
+) {
+    let Some((_, error)) = &report.failed else {
+        journal.operation = None;
+        if operation == Some(&OperationKind::Purge) {
+            let history = std::mem::take(&mut journal.history);
+            *journal = Journal { history, ..Journal::default() };
+        }
+        return;
+    };
+
+    // An upgrade that fails has a cause, and the journal must not block the commands that cure it.
+    let Some(kind) = journal.operation_kind() else { return };
+    let is_interrupted = matches!(kind_of(error), ErrorKind::Interrupted | ErrorKind::Unreachable);
+    let has_stopped_midway = !kind.waits_for_brokers() && !report.done.is_empty();
+    let was_unfinished = request.record.is_some();
+    if !(is_interrupted || has_stopped_midway || was_unfinished || kind.records_itself()) {
+        journal.operation = None;
+    }
+}
+
+/// Writes the journal of one release, and keeps it as this process has last seen it.
+struct Writer<'a> {
+    context: &'a Context,
+    target: &'a Target,
+    request: &'a LeaseRequest,
+    stored: StoredJournal,
+    is_deleted: bool,
+}
+
+impl<'a> Writer<'a> {
+    fn new(context: &'a Context, target: &'a Target, request: &'a LeaseRequest) -> Self {
+        Self { context, target, request, stored: request.journal.clone(), is_deleted: false }
+    }
+
+    fn write(
+        &mut self,
+        edit: &dyn Fn(&mut Journal),
+        confirm_lock: &dyn Fn() -> Result<()>,
+    ) -> Result<()> {
+        if self.stored != StoredJournal::Unknown && self.try_write(edit).is_ok() {
+            return Ok(());
+        }
+
+        // An earlier plan of this command may have written the journal. So may `mqctl abandon`,
+        // and then this process must stop.
+        confirm_lock()?;
+        self.fetch()?;
+        self.try_write(edit)
+    }
+
+    fn try_write(&mut self, edit: &dyn Fn(&mut Journal)) -> Result<()> {
+        let LeaseRequest { journal_name, profile, .. } = self.request;
+        if let Some(problem) = self.stored.problem() {
+            return Err(problem.refusal(self.target, journal_name, profile).into());
+        }
+
+        let mut journal = self.stored.content().cloned().unwrap_or_default();
+        edit(&mut journal);
+
+        let version = self.stored.version();
+        let manifest = journal.manifest(self.target, journal_name, version);
+        let call = match version {
+            Some(_) => kubectl::replace(self.target, &manifest),
+            None => kubectl::create_any(self.target, vec![StdinPart::Text(manifest.to_string())]),
+        };
+
+        let reply = self.context.tools.run(&call, &SecretStore::default())?;
+        let Some(written) = kubectl::items(&reply).pop().filter(|_| reply.success()) else {
+            return Err(kubectl::from_output("write the journal", &reply).into());
+        };
+        self.stored = StoredJournal::read(&written).with_content(journal);
+        Ok(())
+    }
+
+    fn fetch(&mut self) -> Result<()> {
+        let get = kubectl::get(self.target, &[format!("configmap/{}", self.request.journal_name)]);
+        let reply = self.context.tools.run(&get, &SecretStore::default())?;
+        if !reply.success() || !kubectl::is_whole(&reply) {
+            return Err(kubectl::from_output("read the journal", &reply).into());
+        }
+
+        let found = kubectl::items(&reply).pop();
+        self.stored = found.as_ref().map_or(StoredJournal::Missing, StoredJournal::read);
+        Ok(())
+    }
+}

@@ -1,0 +1,94 @@
+//! The last operations on a release: when, who, what changed, and how it ended.
+
+use serde::{Deserialize, Serialize};
+
+use super::Journal;
+use crate::system::timestamp::Timestamp;
+use crate::text::printable::one_line;
+
+const MAX_ENTRIES: usize = 50;
+/// Every observation reads the whole journal, so large entries make the history shorter.
+const MAX_BYTES: usize = 128 << 10;
+/// The limit for the profile changes of one entry.
+const MAX_CHANGE_BYTES: usize = 16 << 10;
+
+/// One run of a command that has changed the release.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Entry {
+    pub time: Timestamp,
+    /// `USER@HOST`, as that computer reports it.
+    pub user: String,
+    /// Such as `queues purge` or `scale 5`.
+    pub command: String,
+    /// What the plan said it would do.
+    pub summary: String,
+    /// How the profile differs from the one that was applied before.
+    pub changes: Vec<Change>,
+    /// `None` while the command runs, and if it was killed.
+    pub outcome: Option<Outcome>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Outcome {
+    Succeeded,
+    Failed,
+    Interrupted,
+    /// The steps may have succeeded, but messages or queues are missing.
+    DataMissing,
+}
+
+/// A setting of the profile that has changed. Secrets in it are masked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Change {
+    /// Such as `resources.limits.memory`.
+    pub field: String,
+    /// The old value. For a list or a text, the elements or lines that were removed.
+    pub old: Vec<String>,
+    /// Like `old`. If both are empty, only the order has changed.
+    pub new: Vec<String>,
+}
+
+impl Entry {
+    /// Makes the entry fit for the journal. `redact` masks the secrets in a string.
+    pub(crate) fn sanitized(mut self, redact: impl Fn(&str) -> String) -> Self {
+        let total = self.changes.len();
+        while json_size(&self.changes) > MAX_CHANGE_BYTES {
+            self.changes.pop();
+        }
+        if self.changes.len() < total {
+            self.summary += &format!("; only {} of {total} changes are listed", self.changes.len());
+        }
+
+        let of_changes = self
+            .changes
+            .iter_mut()
+            .flat_map(|Change { field, old, new }| std::iter::once(field).chain(old).chain(new));
+        for text in of_changes.chain([&mut self.user, &mut self.command, &mut self.summary]) {
+            *text = one_line(&redact(text));
+        }
+        self
+    }
+}
+
+impl Journal {
+    /// Adds an entry, and drops the oldest ones if necessary.
+    pub(crate) fn add_entry(&mut self, entry: Entry) {
+        self.history.push(entry);
+        while self.history.len() > MAX_ENTRIES || json_size(&self.history) > MAX_BYTES {
+            self.history.remove(0);
+        }
+    }
+
+    /// The changes of the profile since the last command that succeeded, the oldest first.
+    pub(crate) fn unfinished_changes(&self) -> impl Iterator<Item = &Change> {
+        let succeeded = |entry: &Entry| entry.outcome == Some(Outcome::Succeeded);
+        let start = self.history.iter().rposition(succeeded).map_or(0, |last| last + 1);
+        self.history[start..].iter().flat_map(|entry| &entry.changes)
+    }
+}
+
+fn json_size(value: &impl Serialize) -> usize {
+    serde_json::to_vec(value).map_or(0, |json| json.len())
+}

@@ -1,0 +1,54 @@
+//! The journal, which anyone who may write a ConfigMap can forge.
+
+use mqctl::kube::target::Target;
+use mqctl::release::journal::StoredJournal;
+use serde_json::json;
+
+use crate::readers::Reader;
+
+pub(crate) const READER: Reader =
+    Reader { name: "journal", texts: &JOURNALS, words: &WORDS, share: 10, read };
+
+const JOURNALS: [&str; 4] = [
+    r#"{"operation":{"scale":5},"sizeBeforeShutdown":3,"replacedSecrets":["mq"],"history":[{"time":"2026-01-01T00:00:00Z","user":"a@b","command":"scale 5","summary":"s","changes":[{"field":"replicas","old":["3"],"new":["5"]}],"outcome":"failed"}]}"#,
+    r#"{"recovery":{"strategy":"forget","details":{"first":["mq-0"],"lost":["mq-2"]},"statefulSet":{"kind":"StatefulSet","metadata":{"name":"mq"},"spec":{"replicas":3,"template":{"spec":{"containers":[{"name":"rabbitmq"}]}}}}}}"#,
+    r#"{"operation":{"restore":{"backup":{"id":"2026-01-01T02-00-00Z","repository":"/backups","time":"2026-01-01T02:00:00Z","messages":7},"oldObjects":["u1"],"stage":"filled","startsLinks":false}}}"#,
+    r#"{"operation":"stop","stop":{"replicas":3,"generation":4,"since":"2026-01-01T00:00:00Z","user":"a"},"migration":{"to":"mq-next","retired":true,"toQuorum":false}}"#,
+];
+
+const WORDS: [&str; 12] = [
+    "List",
+    r#""items":[{"kind":"Namespace"}],"#,
+    r#""namespace":"kube-system","#,
+    r#""ordinals":{"start":9},"#,
+    "--all",
+    "../",
+    r"\u001b[2J",
+    r"\n",
+    "4294967295",
+    "-1",
+    "null",
+    r#""rebuilt""#,
+];
+
+fn read(input: &[u8]) -> bool {
+    let stored = StoredJournal::read(&json!({
+        "metadata": {"labels": {"app.kubernetes.io/managed-by": "mqctl"}},
+        "data": {"format": "1", "journal.json": String::from_utf8_lossy(input)},
+    }));
+    let Some(journal) = stored.content() else { return false };
+
+    if let Some(recovery) = &journal.recovery {
+        let set = recovery.stateful_set.manifest();
+        assert_eq!(set["kind"], "StatefulSet");
+        assert!(set["items"].is_null() && set["metadata"]["namespace"].is_null());
+        assert!(set["spec"]["replicas"].as_u64() <= Some(64) && set["spec"]["ordinals"].is_null());
+        assert!(recovery.details.lost.iter().all(|pod| !pod.starts_with('-')));
+    }
+    assert!(journal.history.iter().all(|entry| !entry.user.contains(['\x1b', '\n'])));
+
+    // Whatever mqctl accepts, it must be able to write back and read again.
+    let written = journal.manifest(&Target::default(), "journal", None);
+    assert_eq!(StoredJournal::read(&written).content(), Some(journal));
+    true
+}

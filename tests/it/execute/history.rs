@@ -1,0 +1,81 @@
+//! `mqctl history`, and what each change adds to it.
+
+use serde_json::{Value, json};
+
+use crate::harness::objects::{self, PASSWORD};
+use crate::harness::world::{JOURNAL, PROFILE, World};
+use crate::upgrade::more_memory;
+
+fn entries(world: &World) -> Vec<Value> {
+    let run = world.run(&["history", "prodmq", "-o", "json"]).assert_exit(0);
+    run.assert_unchanged();
+    run.json()["entries"].as_array().unwrap().clone()
+}
+
+/// The profile that was applied last.
+fn record_profile(world: &World, text: &str) {
+    let mut secret = objects::secret(objects::COOKIE, PASSWORD);
+    secret["metadata"]["annotations"]["mqctl/profile"] = objects::base64(text).into();
+    world.object("secret.prodmq-mqctl-credentials", &secret);
+}
+
+#[test]
+fn shows_who_did_what_and_how_it_ended() {
+    let world = World::installed();
+    world.run_with(("USER", "alice"), &["stop", "prodmq", "--yes"]).assert_exit(0);
+    world.fail_times("kubectl * scale *", 1, "error: quota exceeded");
+    world.run(&["start", "prodmq", "--yes"]).assert_exit(1);
+    world.run_killed("kill/after", "0", &["start", "prodmq", "--yes"]);
+    world.run(&["status", "prodmq"]);
+
+    let entries = entries(&world);
+    let rows: Vec<_> = entries.iter().map(|it| json!([it["command"], it["result"]])).collect();
+    assert_eq!(
+        json!(rows),
+        json!([["stop", "succeeded"], ["start", "failed"], ["start", "interrupted"]])
+    );
+    assert!(entries[0]["user"].as_str().unwrap().starts_with("alice@"));
+
+    let page = world.run(&["history", "prodmq"]).assert_exit(0).stdout;
+    assert!(page.contains("alice@") && page.contains("mqctl abandon prodmq"), "{page}");
+}
+
+#[test]
+fn shows_the_old_values_of_the_profile_without_secrets() {
+    let world = more_memory();
+    let values = format!("values: {{podLabels: {{a: old, b: {PASSWORD}}}}}");
+    record_profile(&world, &format!("{PROFILE}{values}\n"));
+    world.run(&["upgrade", "prodmq", "--yes"]).assert_exit(0);
+
+    let change = json!({"field": "values.podLabels.a", "old": ["old"], "new": ["b"]});
+    assert_eq!(entries(&world)[0]["changes"][0], change);
+    let page = world.run(&["history", "prodmq"]).stdout;
+    assert!(page.contains("values.podLabels.a: old -> b"), "{page}");
+
+    let journal = std::fs::read_to_string(world.path(JOURNAL)).unwrap();
+    assert!(!journal.contains(PASSWORD), "{journal}");
+}
+
+#[test]
+fn outlives_a_purge() {
+    let world = World::installed();
+    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
+    assert_eq!(entries(&world)[0]["command"], "delete --purge");
+}
+
+#[test]
+fn keeps_the_last_50_entries() {
+    let world = World::installed();
+    let entry = |number| {
+        json!({
+            "time": "2026-01-01T00:00:00Z", "user": "ci", "command": format!("old {number}"),
+            "summary": "", "changes": [], "outcome": "succeeded",
+        })
+    };
+    world.record("history", &(0..50).map(entry).collect());
+    world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+
+    let entries = entries(&world);
+    assert_eq!(entries.len(), 50);
+    assert_eq!([&entries[0]["command"], &entries[49]["command"]], ["old 1", "stop"]);
+}

@@ -1,0 +1,153 @@
+//! Anyone who may write a ConfigMap can forge the journal.
+
+use serde_json::{Value, json};
+
+use crate::doctor::{DOCTOR, probed};
+use crate::harness::objects;
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{JOURNAL, World};
+use crate::recover::{deadlock, stateful_set};
+
+const CONFIRM: [&str; 3] = ["--yes", "--confirm", "prodmq"];
+const MARKER: &str = "chosen-by-the-attacker";
+
+fn run(world: &World, args: &[&str]) -> Transcript {
+    world.run(&[args, &CONFIRM].concat())
+}
+
+fn recovery(set: &Value) -> Value {
+    json!({"strategy": "together", "details": {}, "statefulSet": set})
+}
+
+/// Objects that pass for the saved StatefulSet of `prodmq`, and that mqctl must never apply.
+fn hostile_objects() -> [Value; 4] {
+    let genuine = stateful_set("Parallel", true);
+
+    let mut list = genuine.clone();
+    list["kind"] = "List".into();
+    list["items"] = json!([{"kind": "ClusterRoleBinding", "metadata": {"name": MARKER}}]);
+
+    let mut renamed = genuine.clone();
+    renamed["metadata"]["name"] = MARKER.into();
+
+    let mut elsewhere = genuine.clone();
+    elsewhere["metadata"]["namespace"] = MARKER.into();
+    elsewhere["items"] = list["items"].clone();
+
+    let mut other_pod = genuine;
+    other_pod["spec"]["template"]["spec"]["serviceAccountName"] = MARKER.into();
+    [list, renamed, elsewhere, other_pod]
+}
+
+#[test]
+fn a_forged_statefulset_is_never_applied() {
+    for hostile in hostile_objects() {
+        for command in [&["recover", "prodmq", "--strategy", "auto"][..], &["abandon", "prodmq"]] {
+            for has_stateful_set in [true, false] {
+                let world = deadlock();
+                world.record("recovery", &recovery(&hostile));
+                if !has_stateful_set {
+                    world.remove("cluster/statefulset.prodmq");
+                }
+
+                // The ConfigMap with the evidence must not be a way in either.
+                let note = json!({"strategy": "together", "way": {}, "statefulSet": hostile});
+                let mut evidence = objects::named("ConfigMap", "prodmq-mqctl-evidence");
+                evidence["metadata"]["labels"] = json!({"app.kubernetes.io/managed-by": "mqctl"});
+                evidence["data"] = json!({"recovery.json": note.to_string()});
+                world.object("configmap.prodmq-mqctl-evidence", &evidence);
+
+                let run = run(&world, command);
+                let sends_marker = |call: &&stand_in::Call| call.stdin.contains(MARKER);
+                assert!(!run.changes().iter().any(sends_marker), "{run}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_forged_statefulset_cannot_make_kubernetes_delete_volumes() {
+    let world = deadlock();
+    let mut set = stateful_set("Parallel", true);
+    set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
+    world.record("recovery", &recovery(&set));
+
+    let run = run(&world, &["abandon", "prodmq"]).assert_exit(0);
+    let applied = run.changes().into_iter().find(|call| call.input()["kind"] == "StatefulSet");
+    let policy = &applied.unwrap().input()["spec"]["persistentVolumeClaimRetentionPolicy"];
+    assert_eq!(policy["whenScaled"], "Retain");
+}
+
+#[test]
+fn a_forged_list_of_replaced_secrets_deletes_none() {
+    let world = crate::upgrade::more_memory();
+    world.object("secret.database", &objects::named("Secret", "database"));
+    world.record("replacedSecrets", &json!(["database"]));
+
+    run(&world, &["upgrade", "prodmq"]).assert_exit(0);
+    assert!(world.path("cluster/secret.database").exists());
+}
+
+#[test]
+fn a_forged_rebuild_imports_no_other_file_of_this_computer() {
+    let world = World::installed();
+    world.remove("cluster/statefulset.prodmq");
+    world.write("work/production.json", r#"{"vhosts": [{"name": "/"}]}"#);
+    let rebuild = json!({"oldObjects": [], "backup": world.path("work/production.json")});
+    world.record("operation", &json!({"rebuild": rebuild}));
+
+    run(&world, &["rebuild", "prodmq"]).assert_exit(78).assert_unchanged();
+}
+
+fn unusable_journals() -> Vec<Value> {
+    let mut cut_off = objects::journal(&json!({}));
+    cut_off["data"]["journal.json"] = r#"{"operation":"#.into();
+    let mut newer = objects::journal(&json!({"somethingNew": true}));
+    newer["data"]["format"] = "2".into();
+
+    let mut other_pod = recovery(&stateful_set("Parallel", true));
+    other_pod["details"]["lost"] = json!(["database-0"]);
+    let stop = json!({"replicas": 3, "generation": 9, "since": "2026-01-01T00:00:00Z", "user": "a\nhint: b"});
+    let contents = [
+        json!({"recovery": other_pod}),
+        json!({"stop": stop}),
+        json!({"sizeBeforeShutdown": 4_000_000}),
+        json!({"replacedSecrets": ["--all"]}),
+        json!({"migration": {"to": "../production", "retired": false, "toQuorum": false}}),
+    ];
+    contents.iter().map(objects::journal).chain([cut_off, newer]).collect()
+}
+
+#[test]
+fn an_unusable_journal_blocks_only_changes_and_has_a_way_out() {
+    for journal in unusable_journals() {
+        let world = probed(World::installed());
+        world.write(JOURNAL, &journal.to_string());
+
+        let status = world.run(&["status", "prodmq"]).assert_exit(1).stdout;
+        assert!(status.contains("prodmq-2") && status.contains("the journal of"), "{status}");
+        let refused = run(&world, &["stop", "prodmq"]).assert_exit(78);
+        refused.assert_unchanged();
+        assert!(refused.stderr.contains("hint: mqctl abandon prodmq"), "{refused}");
+
+        let report = world.run(&["doctor", "prodmq", "-o", "json"]).assert_exit(4).json();
+        let finding = &report["findings"][0];
+        assert_eq!(finding["code"], "JOURNAL", "{report:#}");
+
+        let fix: Vec<&str> = finding["steps"][0]["command"].as_str().unwrap().split(' ').collect();
+        world.run(&[&fix[1..], &["--yes"]].concat()).assert_exit(64).assert_unchanged();
+        run(&world, &fix[1..]).assert_exit(0);
+        world.run(&DOCTOR).assert_exit(0);
+        run(&world, &["stop", "prodmq"]).assert_exit(0);
+    }
+}
+
+#[test]
+fn another_configmap_with_the_name_of_the_journal_is_left_alone() {
+    let world = World::installed();
+    world.write(JOURNAL, &objects::named("ConfigMap", "prodmq-mqctl-journal").to_string());
+
+    for command in ["stop", "abandon"] {
+        run(&world, &[command, "prodmq"]).assert_exit(78).assert_unchanged();
+    }
+}
