@@ -14,8 +14,10 @@ use crate::profile::Release;
 use crate::rabbitmq::{self, BrokerStatus};
 use crate::release::journal::Problem;
 use crate::release::live::Live;
-use crate::release::observe::{StateQuery, require_permissions_for, require_readable_journal};
-use crate::release::permissions::{ABANDON_PERMISSIONS, STOP_PERMISSIONS};
+use crate::release::observe::{
+    StateQuery, require_permissions_for, require_permissions_in, require_readable_journal,
+};
+use crate::release::permissions::{ABANDON_PERMISSIONS, LEASE_PERMISSIONS, STOP_PERMISSIONS};
 use crate::release::{self, discovery, helm_records};
 use crate::system::secret::SecretStore;
 
@@ -102,6 +104,8 @@ fn replace_journal(context: &Context, live: &Live, problem: &Problem) -> Result<
 /// Abandons the operations that need no special knowledge to be undone.
 fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     let release = live.release().clone();
+    let needed = [&ABANDON_PERMISSIONS[..], &LEASE_PERMISSIONS].concat();
+    require_permissions_in(&needed, &live, &release.target)?;
 
     // If Helm cannot use a record, the commands that clear the release make it worse.
     if live.release.get().is_some_and(HelmRelease::pending) {

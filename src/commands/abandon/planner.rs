@@ -95,7 +95,10 @@ pub(super) fn undo(
     }
 
     let plan = Plan {
-        summary: unfinished.map_or("remove the lock".to_owned(), |it| it.description),
+        summary: match unfinished {
+            Some(operation) => format!("undo what is half done: {}", operation.description),
+            None => "remove the lock".to_owned(),
+        },
         warnings: Vec::from_iter(running_helm_warning(live)),
         no_change_message: "nothing to abandon: no command was interrupted".into(),
         next_steps: next_steps(live),
@@ -237,7 +240,7 @@ fn next_steps(live: &Live) -> Vec<Text> {
             lines.push("The old Erlang cookie was already gone, so the new one stays.".into());
         }
         Some(_) if live.journal.unfinished_changes().next().is_some() => lines.push(text![
-            "The profile still has the change. To see its old values: ",
+            "If the profile still has the change, this shows its old values: ",
             mqctl!["history", name]
         ]),
         _ => {}

@@ -18,7 +18,7 @@ done
 node=
 for folder in "$base/${RABBITMQ_NODENAME:-rabbit@$pod}" "$base/rabbit@$pod".* "$base"/*"@$pod" "$base"/*"@$pod".* \
   "$base/rabbit@$(uname -n)" "$base"/*@localhost; do
-  case $folder in *-plugins-expand | *-feature_flags | *.pid | */mqctl-copy-of-*) continue ;; esac
+  case $folder in *-plugins-expand | *-feature_flags | *.pid | */mqctl-copy-of-* | */mqctl-removed-*) continue ;; esac
   if [ -d "$folder" ]; then node=${folder##*/} && break; fi
 done
 dir=$base/$node
@@ -34,7 +34,8 @@ section elsewhere
 if [ -n "$node" ]; then
   { ls "$dir/." && if [ -e "$flags" ]; then cat "$flags"; fi; } 2>&1 >/dev/null | head -n 1
 elif [ -d "$volume" ]; then
-  find "$volume/" -maxdepth 8 -name lost+found -prune -o \( -name schema.DAT -o -name msg_stores -o -name coordination \) -print 2>&1 | head -n 1
+  find "$volume/" -maxdepth 8 \( -name lost+found -o -name 'mqctl-removed-*' \) -prune \
+    -o \( -name schema.DAT -o -name msg_stores -o -name coordination \) -print 2>&1 | head -n 1
 else
   echo "$volume is not there"
 fi

@@ -25,7 +25,8 @@ fact(downs) -> mnesia_recover:get_mnesia_downs();
 fact(up) -> mnesia:system_info(running_db_nodes);
 fact(tables) -> length(mnesia:system_info(tables));
 fact(members) -> [ Broker || {_, Broker} <- rabbit_khepri:locally_known_members() ];
-fact(raft) -> maps:with([term, last_index, commit_index], ra:key_metrics({rabbitmq_metadata, node()})).
+%% A store that has stopped reports no metrics.
+fact(raft) -> #{term := _} = maps:with([term, last_index, commit_index], ra:key_metrics({rabbitmq_metadata, node()})).
 
 
 %% Fails unless `size` members run. Then it waits up to 10 seconds until no quorum queue, stream or Raft component needs this

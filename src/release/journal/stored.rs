@@ -137,7 +137,8 @@ impl Journal {
             fields.retain(|_, value| !value.is_null() && *value != json!([]));
         }
 
-        let mut metadata = json!({"name": name, "labels": target.own_labels()});
+        let mut metadata =
+            json!({"name": name, "namespace": target.namespace, "labels": target.own_labels()});
         if let Some(version) = version {
             metadata["resourceVersion"] = version.into();
         }

@@ -230,20 +230,16 @@ fn resolves_a_deadlock_of_stable_and_names_the_setting() {
     test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
        0.0s profiles/prodmq.yaml written
        0.0s Service prodmq-headless publishes pods that are not ready
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s StatefulSet prodmq is Parallel
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     kubectl TARGET patch service prodmq-headless --field-manager mqctl --type merge --patch '{"spec":{"publishNotReadyAddresses":true}}'
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    (mqctl deletes the saved progress)
     "#);
 }
 

@@ -20,13 +20,14 @@ const INSTALL: [&str; 5] = ["install", "prodmq", "--yes", "--timeout", "1s"];
 fn lists_all_codes() {
     let run = World::new().run(&["explain"]).assert_exit(0);
     assert!(run.calls.is_empty() && run.stderr.is_empty(), "{run}");
-    assert_snapshot!(run.stdout, @"
+    assert_snapshot!(run.stdout, @r"
     CRED-MISMATCH        profile, Secret and broker have different Erlang cookies or passwords
     CRED-UNKNOWN         the password or Erlang cookie for existing volumes was not found
     VERSION-STEP         the existing volumes do not allow this change of the RabbitMQ version
     IMMUTABLE            the change affects an immutable field of the StatefulSet
     NOT-WHOLE            a broker is missing or has an alarm, so mqctl does not restart others
     UNFINISHED           an operation was interrupted and is half done
+    JOURNAL              mqctl cannot use the journal of the release
     STORAGE-CLASS        the cluster has no StorageClass of this name
     MISSING-OBJECT       a pod refers to a Secret, ConfigMap or other object that does not exist
     VOLUMES              the existing volumes differ from the profile in size or class

@@ -177,10 +177,7 @@ fn stops_all_brokers_for_a_new_cookie() {
     let run = world.run(&ROTATE_COOKIE).assert_exit(0);
     assert_eq!(
         run.changing_verbs(),
-        [
-            "apply", "apply", "annotate", "annotate", "scale", "scale", "scale", "apply", "scale",
-            "annotate"
-        ],
+        ["apply", "apply", "annotate", "scale", "scale", "scale", "apply", "scale"],
         "{run}"
     );
     assert_snapshot!(abbreviate(&run.stderr), @"

@@ -136,9 +136,6 @@ fn finds_the_release_while_a_recovery_has_deleted_its_statefulset() {
     let recover = ["recover", "--strategy", "auto", "--yes"];
     world.run_killed("kill/after", "kubectl * delete statefulset*", &recover);
     assert!(!world.path("cluster/statefulset.prodmq").exists());
-    change(&world, "configmap.prodmq-mqctl-evidence", |notes| {
-        notes["metadata"]["namespace"] = json!("rabbitmq");
-    });
 
     let run = world.run(&recover).assert_exit(0);
     assert!(run.stdout.contains("podManagementPolicy to Parallel in its manifests"), "{run}");

@@ -61,7 +61,7 @@ fn reports_an_interrupted_force_boot() {
     let mut scenario = changed("healthy-mnesia", by_us);
     let set = json!({"kind": "StatefulSet", "metadata": {"name": "rmq"}, "spec": {}});
     let recovery = json!({"strategy": "force-boot", "details": {}, "statefulSet": set});
-    let mut journal = crate::harness::objects::journal(&json!({"recovery": recovery}));
+    let mut journal = objects::journal(&json!({"recovery": recovery}));
     journal["metadata"]["name"] = "rmq-mqctl-journal".into();
     scenario.objects.push(journal);
     assert_snapshot!(told(&scenario), @"

@@ -351,13 +351,13 @@ fn pending() -> serde_json::Value {
 }
 
 #[test]
-fn unlock_removes_the_lease_and_the_pending_release() {
+fn abandon_removes_the_lease_and_the_pending_release() {
     let world = World::installed();
     let run = world.run(&["abandon", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
     assert_eq!(
         run.stdout,
-        "test / rabbitmq / prodmq     nothing to unlock: no process holds a lock\n"
+        "test / rabbitmq / prodmq     nothing to abandon: no command was interrupted\n"
     );
 
     world.object("lease.prodmq-mqctl", &objects::foreign_lease(45));
@@ -409,10 +409,10 @@ fn next_run_completes_a_killed_unlock() {
 }
 
 #[test]
-fn suggests_unlock_in_the_same_context_if_the_lease_stays() {
+fn suggests_abandon_in_the_same_context_if_the_lease_stays() {
     let world = World::with_secrets();
     world.respond("kubectl * delete --raw *", 1, "", "Error from server (Forbidden): denied");
     let run = world.run(&[&INSTALL[..], &["--context", "test"]].concat()).assert_exit(0);
-    let warning = "cannot delete the Lease prodmq-mqctl; run mqctl --context test unlock prodmq";
+    let warning = "cannot delete the Lease prodmq-mqctl; run mqctl --context test abandon prodmq";
     assert!(run.stderr.contains(warning), "{run}");
 }

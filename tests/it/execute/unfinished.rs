@@ -254,7 +254,7 @@ fn rotation_of_the_cookie_that_fails_before_the_start_is_no_stop_on_purpose() {
     let report = world.run(&["doctor", "prodmq", "-o", "json"]).assert_exit(4).json();
     assert_eq!(report["findings"][0]["code"], "UNFINISHED", "{report:#}");
     assert!(!report.to_string().contains("on purpose"), "{report:#}");
-    run(&world, report["findings"][0]["fix"].as_str().unwrap()).assert_exit(0);
+    run(&world, report["findings"][0]["steps"][0]["command"].as_str().unwrap()).assert_exit(0);
     assert_whole(&world, "started");
 }
 
@@ -308,6 +308,7 @@ fn abandon_brings_back_a_broker_that_the_cluster_has_forgotten() {
     world.record("operation", &json!({"scale": 1}));
     for pod in objects::PODS {
         let mut status = objects::broker_status(pod);
+        status["login"] = true.into();
         status["members"].as_array_mut().unwrap().pop();
         if pod == "prodmq-2" {
             status = json!({"node": status["node"], "running": false, "isStopped": true});

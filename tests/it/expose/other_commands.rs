@@ -22,7 +22,7 @@ fn removes_the_service_without_a_release() {
     stderr |    0.0s Service prodmq-external deleted
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads kubectl TARGET create '--validate=false' --filename - --output json
-      < (7 access reviews)
+      < (10 access reviews)
     3. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     4. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
@@ -132,7 +132,7 @@ fn delete_keeps_the_service_and_purge_removes_it() {
       2  changes   Service prodmq-external          deleted with its address; external clients lose their access
       3  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
 
-    stays         the namespace, the profile with its files; --everything deletes them too
+    stays         the namespace, the history, the profile with its files; --everything deletes them too
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
     ");
     world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);

@@ -223,7 +223,7 @@ fn creates_a_profile_from_a_stable_release() {
       <   }
       < }
     13. reads kubectl TARGET create '--validate=false' --filename - --output json
-      < (20 access reviews)
+      < (23 access reviews)
     14. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
     15. reads kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_status:read
     16. reads kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_status:read

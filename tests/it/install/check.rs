@@ -26,7 +26,7 @@ fn passes_without_a_profile_and_changes_nothing() {
     test / shop / default settings
     tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
     namespace     passed    the installation creates `shop`
-    permissions   passed    you have all 22 permissions for an installation
+    permissions   passed    you have all 25 permissions for an installation
     storage       passed    StorageClass `standard` exists
     admission     passed    a dry run in namespace `default` accepts all objects
     references    passed    no object that the pods refer to is missing

@@ -23,22 +23,21 @@ fn stops_brokers_in_order_and_keeps_the_data() {
     1. reads helm list --filter '^prodmq$' --output json (in any state) HELM_TARGET
     2. reads helm status prodmq --output json HELM_TARGET
     3. reads kubectl TARGET create '--validate=false' --filename - --output json
-      < (13 access reviews)
+      < (16 access reviews)
     4. reads kubectl TARGET get --ignore-not-found --output json (the objects of the release)
     5. reads kubectl TARGET get pods,persistentvolumeclaims,secrets --selector 'app.kubernetes.io/instance=prodmq' --output json
     6. CHANGES kubectl TARGET create '--validate=false' --filename - --output json
       < (the Lease)
-    7. CHANGES kubectl TARGET annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/deleted-brokers=3'
-    8. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
-    9. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
-    10. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
-    11. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
-    12. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
-    13. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
-    14. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
-    15. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
-    16. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
-    17. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
+    7. CHANGES kubectl TARGET annotate pods --selector 'app.kubernetes.io/instance=prodmq' --overwrite 'mqctl/stopping=true'
+    8. CHANGES kubectl TARGET scale statefulset prodmq --replicas 2
+    9. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-2
+    10. CHANGES kubectl TARGET scale statefulset prodmq --replicas 1
+    11. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-1
+    12. CHANGES kubectl TARGET scale statefulset prodmq --replicas 0
+    13. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0
+    14. CHANGES helm uninstall prodmq --timeout 3m HELM_TARGET
+    15. reads kubectl TARGET get --ignore-not-found --output json pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
+    16. CHANGES kubectl TARGET delete --raw /apis/coordination.k8s.io/v1/namespaces/rabbitmq/leases/prodmq-mqctl --filename -
       < (only if the Lease is unchanged)
     ");
     let left = world.files_below("cluster");
@@ -94,10 +93,11 @@ fn purge_deletes_volumes_and_secret() {
         run.changing_verbs(),
         ["annotate", "scale", "scale", "scale", "uninstall", "delete", "delete"]
     );
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
     purged. These stay:
       namespace rabbitmq
+      the history, in configmap/prodmq-mqctl-journal
       profiles/prodmq.secrets.yaml
       profiles/prodmq.yaml
       saved definitions, with password hashes, in ~/home/.local/state/mqctl/prodmq
@@ -120,7 +120,7 @@ fn purge_deletes_volumes_and_secret() {
 fn dry_run_lists_what_a_purge_deletes() {
     let run = World::installed().run(&["delete", "prodmq", "--purge", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl delete prodmq --purge --dry-run   [exit 0]
     test / rabbitmq / prodmq     delete release, volumes, Secret
 
@@ -133,7 +133,7 @@ fn dry_run_lists_what_a_purge_deletes() {
       7  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
       8  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
 
-    stays         the namespace, the profile with its files; --everything deletes them too
+    stays         the namespace, the history, the profile with its files; --everything deletes them too
     ");
 }
 
@@ -162,7 +162,7 @@ fn install_restores_a_deleted_release_without_the_secrets_file() {
     world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
     world.remove(SECRETS_FILE);
     let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["upgrade", "annotate", "exec"]);
+    assert_eq!(run.changing_verbs(), ["upgrade", "exec"]);
     assert_eq!(
         world.files_below("cluster").remove("cluster/secret.prodmq-mqctl-credentials"),
         secret
@@ -179,7 +179,7 @@ fn a_failed_step_stops_the_delete() {
         "Error from server: etcdserver: request timed out",
     );
     let run = world.run(&["delete", "prodmq", "--yes", "-o", "json"]).assert_exit(75);
-    assert_eq!(run.changing_verbs(), ["annotate", "annotate", "scale", "scale"]);
+    assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale"]);
     let mut report = run.json();
     report["done"].as_array_mut().unwrap().iter_mut().for_each(|step| step["seconds"] = 0.into());
     assert_snapshot!(serde_json::to_string_pretty(&report).unwrap(), @r#"

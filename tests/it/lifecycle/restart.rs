@@ -65,16 +65,15 @@ fn restarts_the_highest_ordinal_first() {
     let world = with_queues(World::installed());
     let run = world.run(&["restart", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl restart prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     restart 3 brokers, one at a time
 
-      1  changes   record the restart  on the StatefulSet, so that it can be resumed
+      1  changes   record the restart  in the journal, so that it can be resumed
       2  changes   restart prodmq-2    once every queue has a majority without it
       3  changes   restart prodmq-1    once every queue has a majority without it
       4  changes   restart prodmq-0    once every queue has a majority without it
-      5  changes   remove the record
-      6  reads     login as user       also checks members, alarms and Erlang cookie of each broker
+      5  reads     login as user       also checks members, alarms and Erlang cookie of each broker
 
     warning: classic queues are unavailable while their broker restarts, and lose transient messages: `mails`
     ");

@@ -39,7 +39,7 @@ fn stops_brokers_in_order_and_keeps_the_release() {
     let world = World::installed();
     let before = world.files_below("cluster");
     let run = world.run(&STOP).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["annotate", "annotate", "scale", "scale", "scale"]);
+    assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale", "scale"]);
     assert_snapshot!(run.output(), @"
     $ mqctl stop prodmq --yes   [exit 0]
     prodmq is stopped and keeps its data.   mqctl start prodmq
@@ -67,7 +67,7 @@ fn starts_the_previous_number_of_brokers() {
     // For an upgrade, when the cluster runs again.
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
     let run = world.run(&START).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["scale", "annotate"]);
+    assert_eq!(run.changing_verbs(), ["scale"]);
     assert_snapshot!(abbreviate(&run.output()), @"
     $ mqctl start prodmq --yes   [exit 0]
     prodmq is ready.   mqctl status prodmq
@@ -87,11 +87,11 @@ fn shows_the_plan_and_asks_for_confirmation() {
     let world = World::installed();
     let run = world.run(&["stop", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl stop prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     stop all brokers; keeps release, volumes, Secrets and Services
 
-      1  changes   record the stop        user, time and number of brokers, on the StatefulSet
+      1  changes   record the stop        user, time and number of brokers, in the journal
       2  changes   announce the shutdown  so that no broker waits for a quorum
       3  changes   stop prodmq-2
       4  changes   stop prodmq-1
@@ -238,7 +238,7 @@ fn reports_an_interrupted_stop() {
     for (verb, code) in [("status", 1), ("doctor", 4)] {
         let run = world.run(&[verb, "prodmq"]).assert_exit(code);
         assert!(
-            run.stdout.contains("mqctl stop prodmq") && run.stdout.contains("mqctl start prodmq"),
+            run.stdout.contains("mqctl stop prodmq") && run.stdout.contains("mqctl abandon prodmq"),
             "{run}"
         );
     }

@@ -221,11 +221,10 @@ fn moves_and_counts_all_messages() {
         .iter()
         .map(|call| call.to_string().lines().next().unwrap().to_owned())
         .collect();
-    assert_snapshot!(done.join("\n"), @"
+    assert_snapshot!(done.join("\n"), @r"
     kubectl --context test --namespace rabbitmq create '--validate=false' --filename - --output json
     helm upgrade --install prodmq-next '~/home/.cache/mqctl/charts/builtin-1.1.0-CHART' --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
     kubectl --context test --namespace rabbitmq annotate secret prodmq-next-mqctl-credentials --overwrite 'mqctl/booted-tag=4.3.6-management'
-    kubectl --context test --namespace rabbitmq annotate statefulset prodmq --overwrite 'mqctl/migration=prodmq-next'
     kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- sh -s mqctl_definitions:import
     kubectl --context test --namespace rabbitmq exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_migration:create_user
     kubectl --context test --namespace rabbitmq exec --stdin prodmq-next-0 --container rabbitmq -- sh -s mqctl_migration:create_shovels

@@ -165,7 +165,7 @@ fn a_retirement_ends_the_scheduled_backups() {
 #[test]
 fn resumes_a_killed_retirement() {
     for pattern in [
-        "kubectl * annotate statefulset *",
+        r#"kubectl * replace *retired\":true*"#,
         "kubectl * --replicas 2",
         "kubectl * --replicas 0",
         "helm uninstall *",

@@ -62,7 +62,7 @@ fn recover_restores_a_missing_secret_before_pods_start() {
     assert!(place(&run, "Secret") < place(&run, "delete statefulset"), "{run}");
     let restored = text(&world, "cluster/secret.prodmq");
     assert!(restored.contains("rabbitmq-erlang-cookie"), "{restored}");
-    assert!(text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing-secrets"), "{run}");
+    assert_eq!(world.journal()["replacedSecrets"][0], "prodmq", "{run}");
     [PASSWORD, COOKIE].iter().for_each(|secret| nowhere(secret, &run));
 }
 

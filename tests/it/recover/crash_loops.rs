@@ -98,7 +98,7 @@ fn restores_the_backup_after_a_second_failed_upgrade() {
 }
 
 /// Returns the world of `one_fails` after `together` has timed out, and the note of that run.
-fn tried_together() -> (World, String) {
+fn tried_together() -> World {
     let world = one_fails();
     let mut set = stateful_set("Parallel", true);
     set["status"]["readyReplicas"] = json!(2);
@@ -108,23 +108,17 @@ fn tried_together() -> (World, String) {
         &fs::read_to_string(world.path("cluster/pod.prodmq-1")).unwrap(),
     );
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(75);
-    let noted = run
-        .calls
-        .iter()
-        .find(|call| call.stdin.contains("tried.json"))
-        .unwrap_or_else(|| panic!("{run}"));
-    (world, noted.stdin.clone())
+    assert!(world.journal()["timedOutStrategy"].is_object(), "{run}");
+    world
 }
 
 #[test]
 fn does_not_repeat_a_strategy_that_did_not_help() {
-    let (world, note) = tried_together();
+    let world = tried_together();
 
-    world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
     let json = world.run(&[&RECOVER[..], &["-o", "json"]].concat());
     assert!(json.stdout.contains("and did not help: prodmq-1 still fails to start"), "{json}");
 
-    world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
     let run = world.run(&[&AUTO[..], &["--timeout", "1s"]].concat()).assert_exit(78);
     assert!(run.stderr.contains("and did not help: prodmq-1 still fails to start"), "{run}");
     assert!(run.stderr.contains("mqctl doctor prodmq"), "{run}");
@@ -135,8 +129,7 @@ fn does_not_repeat_a_strategy_that_did_not_help() {
 
 #[test]
 fn the_last_resort_for_one_broker_is_to_replace_it() {
-    let (world, note) = tried_together();
-    world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
+    let world = tried_together();
     let queues = recorded("healthy", "prodmq");
     world.respond("kubectl * exec *queues:list*false*", 0, &format!("mqctl {queues}"), "");
 
@@ -154,8 +147,7 @@ fn the_last_resort_for_one_broker_is_to_replace_it() {
 
 #[test]
 fn the_last_resort_for_two_brokers_is_a_rebuild() {
-    let (world, note) = tried_together();
-    world.write("cluster/configmap.prodmq-mqctl-evidence", &note);
+    let world = tried_together();
     fail_second_broker(&world);
 
     let run = world.run(&AUTO).assert_exit(78);

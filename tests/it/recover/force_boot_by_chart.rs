@@ -115,7 +115,7 @@ fn resets_the_force_boot_value_of_the_chart() {
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s profiles/prodmq.yaml written
        0.0s folders copied
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s prodmq-0, prodmq-1 held back
        0.0s prodmq-2 starts with the chart's force boot
        0.0s prodmq-2 ready
@@ -135,12 +135,9 @@ fn resets_the_force_boot_value_of_the_chart() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "force-boot", first ["prodmq-2"])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 0 replicas, ordinals {"start":2}, update {"type":"RollingUpdate"})
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
     kubectl TARGET wait statefulset/prodmq '--for=jsonpath={.spec.ordinals.start}=2' --timeout 5s
     kubectl TARGET scale statefulset prodmq --replicas 1
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (StatefulSet: null, null replicas, ordinals {"start":2}, update null)
@@ -149,10 +146,8 @@ fn resets_the_force_boot_value_of_the_chart() {
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/opt/bitnami/rabbitmq/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi rm -f "$dir/force_load"
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"OnDelete"})
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
     helm upgrade --install prodmq profiles/../charts/stable-like --values - --history-max 10 --timeout 600s HELM_TARGET { "fullnameOverride": "prodmq", "image": { "registry": "docker.io", "repository": "library/rabbitmq", "tag": "4.3.6-management" }, "livenessProbe": { "initialDelaySeconds": 600 }, "persistence": { "size": "8Gi" }, "podManagementPolicy": "Parallel", "rabbitmq": { "existingErlangSecret": "prodmq-mqctl-credentials", "existingPasswordSecret": "prodmq-mqctl-credentials", "username": "user" }, "replicas": 3 }
-    (mqctl deletes the saved progress)
     "#);
 }
 

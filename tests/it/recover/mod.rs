@@ -125,7 +125,7 @@ fn starts_the_newest_brokers_first_after_a_tie() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s prodmq-0 held back
        0.0s prodmq-1 waiting for tables of its peers (9 tries left)
        0.0s prodmq-2 waiting for tables of its peers (9 tries left)
@@ -143,15 +143,11 @@ fn starts_the_newest_brokers_first_after_a_tie() {
        0.0s all queues checked
        0.0s saved progress deleted
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "newest-first", first ["prodmq-1","prodmq-2"])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0
     kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
-    kubectl TARGET annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
     "#);
 }
 
@@ -170,18 +166,14 @@ fn recreates_an_ordered_statefulset_as_parallel() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 3 to change, 0 to destroy
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s StatefulSet prodmq is Parallel
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -202,18 +194,14 @@ fn resolves_a_khepri_deadlock() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 3 to change, 0 to destroy
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s StatefulSet prodmq is Parallel
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET create '--validate=false' --filename - --output json (2 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "together", first [])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=together'
-    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -228,7 +216,7 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
 
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 5 to change, 0 to destroy
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s prodmq-0 held back
        0.0s prodmq-1 ready
        0.0s prodmq-2 ready
@@ -239,19 +227,14 @@ fn holds_back_the_oldest_broker_without_a_start_gate() {
        0.0s StatefulSet prodmq has all its ordinals
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "newest-first", first ["prodmq-1","prodmq-2"])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1 pod/prodmq-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 0 replicas, ordinals {"start":1}, update {"type":"RollingUpdate"})
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
     kubectl TARGET wait statefulset/prodmq '--for=jsonpath={.spec.ordinals.start}=1' --timeout 5s
     kubectl TARGET scale statefulset prodmq --replicas 2
     kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
     kubectl TARGET delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=newest-first'
-    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -299,7 +282,7 @@ fn forgets_a_lost_member_only_after_typed_consent() {
 
     test/rabbitmq/prodmq: recover: 8 to change, 1 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s prodmq-0, prodmq-1 held back
        0.0s prodmq-2 waiting for tables of its peers (9 tries left)
        0.0s prodmq-2 released
@@ -317,8 +300,6 @@ fn forgets_a_lost_member_only_after_typed_consent() {
        0.0s 37 queues, each with a leader, 1,204 messages
        0.0s all queues checked
        0.0s saved progress deleted
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "forget", first ["prodmq-2"])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=forget'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
@@ -329,7 +310,6 @@ fn forgets_a_lost_member_only_after_typed_consent() {
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
-    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -392,7 +372,7 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s evidence saved in ConfigMap prodmq-mqctl-evidence
     test/rabbitmq/prodmq: recover: 8 to change, 3 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s prodmq-0, prodmq-1 held back
        0.0s prodmq-2 goes on alone
        0.0s prodmq-2 ready
@@ -411,8 +391,6 @@ fn starts_the_only_khepri_volume_alone() {
        0.0s all queues checked
        0.0s saved progress deleted
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "khepri-standalone", first ["prodmq-2"])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=khepri-standalone'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmqctl force_standalone_khepri_boot
@@ -425,6 +403,5 @@ fn starts_the_only_khepri_volume_alone() {
     kubectl TARGET exec prodmq-2 --container rabbitmq -- timeout -k 2 60 rabbitmq-queues grow rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local all
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_members:place {"onlyTooSmall":true,"seconds":90,"size":3}
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_streams:verify {}
-    (mqctl deletes the saved progress)
     "#);
 }

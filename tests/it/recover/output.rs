@@ -80,10 +80,10 @@ fn lists_strategies_without_a_terminal() {
 fn dry_run_changes_nothing() {
     let run = trap().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.stdout, @"
+    assert_snapshot!(run.stdout, @r"
     test / rabbitmq / prodmq     recover (newest-first)
 
-      1  changes   ConfigMap prodmq-mqctl-evidence           saves the progress and the final StatefulSet
+      1  changes   save the progress                         with the final StatefulSet, in the journal
       2  changes   hold back prodmq-0                        at the start gate, by ConfigMap prodmq-hold
       3  changes   release prodmq-1                          without a restart, when it waits for its peers: it loads its own copy
       4  waits     clients are served by prodmq-1, prodmq-2

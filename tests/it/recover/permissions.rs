@@ -113,7 +113,7 @@ fn kinds_in<'a>(words: &[&'a str]) -> Vec<&'a str> {
     }
 }
 
-/// Returns the checked permissions, except for those of the Lease.
+/// Returns the checked permissions, except for those of the Lease and the journal.
 fn asked(run: &Transcript) -> BTreeSet<String> {
     let review = run.calls.iter().find(|call| call.stdin.contains(REVIEW)).unwrap();
     let list: Value = serde_json::from_str(&review.stdin).unwrap();
@@ -128,7 +128,10 @@ fn asked(run: &Transcript) -> BTreeSet<String> {
         (verb, resource, sub) if sub.is_empty() => format!("{verb} {resource}"),
         (verb, resource, sub) => format!("{verb} {resource}/{sub}"),
     };
-    attributes.map(words).filter(|right| !right.ends_with(" leases")).collect()
+    let of_journal = ["get configmaps", "update configmaps", "list controllerrevisions"];
+    let is_of_plan =
+        |right: &String| !right.ends_with(" leases") && !of_journal.contains(&&**right);
+    attributes.map(words).filter(is_of_plan).collect()
 }
 
 #[test]

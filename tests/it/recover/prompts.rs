@@ -128,7 +128,7 @@ fn returns_to_the_menu_after_an_explanation() {
     choose(&mut session, 1);
     session.exp_string("A force boot makes one broker load its own copy").unwrap();
     choose(&mut session, 2);
-    session.exp_string("# 1 ConfigMap prodmq-mqctl-evidence").unwrap();
+    session.exp_string("# 1 save the progress").unwrap();
     choose(&mut session, 0);
     session.exp_string(CONSENT).unwrap();
     assert_eq!(done(&world), [""; 0], "nothing was done until now");

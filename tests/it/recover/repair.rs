@@ -73,7 +73,7 @@ fn starts_all_brokers_with_khepri() {
 
     test/rabbitmq/prodmq: recover: 7 to change, 0 to destroy
     warning: the profile has `image.tag` 4.3.6-management, but rabbitmq:4.0.5-management runs again: the next upgrade would repeat the refused one
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s feature flag khepri_db on prodmq-0, prodmq-1
        0.0s all brokers stopped
        0.0s the same feature flags on prodmq-2
@@ -86,8 +86,6 @@ fn starts_all_brokers_with_khepri() {
        0.0s saved progress deleted
     kubectl TARGET create '--validate=false' --filename - --output json (1 pods that read volumes)
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-2
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "repair", first [])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=repair'
     kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- timeout -k 2 50 sh -s set -eu file=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/rabbit@prodmq-0.prodmq-headless.rabbitmq.svc.cluster.local-feature_flags if ! [ -e "$file.mqctl" ]; then cp "$file" "$file.copy"; mv "$file.copy" "$file.mqctl"; fi cat >"$file.new" <<'FLAGS' [khepri_db, quorum_queue, stream_queue]. FLAGS mv "$file.new" "$file"
     kubectl TARGET exec --stdin prodmq-1 --container rabbitmq -- timeout -k 2 50 sh -s set -eu file=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local-feature_flags if ! [ -e "$file.mqctl" ]; then cp "$file" "$file.copy"; mv "$file.copy" "$file.mqctl"; fi cat >"$file.new" <<'FLAGS' [khepri_db, quorum_queue, stream_queue]. FLAGS mv "$file.new" "$file"
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 0 replicas, ordinals null, update {"type":"RollingUpdate"})
@@ -97,7 +95,6 @@ fn starts_all_brokers_with_khepri() {
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-2
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
     kubectl TARGET exec --stdin prodmq-0 --container rabbitmq -- sh -s mqctl_cluster:register_projections {}
-    (mqctl deletes the saved progress)
     "#);
     is_repaired(&world);
     let again = world.run(&AUTO).assert_exit(0);
@@ -108,11 +105,11 @@ fn starts_all_brokers_with_khepri() {
 fn shows_the_lost_data_and_its_location() {
     let run = refused_step().run(&["recover", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl recover prodmq --dry-run   [exit 0]
     test / rabbitmq / prodmq     recover (repair)
 
-      1  changes   ConfigMap prodmq-mqctl-evidence               saves the progress and the final StatefulSet
+      1  changes   save the progress                             with the final StatefulSet, in the journal
       2  changes   feature flag khepri_db on prodmq-0, prodmq-1  writes the file feature_flags; the old one stays as *.mqctl
       3  changes   stop all brokers                              sets rabbitmq:4.0.5-management in StatefulSet prodmq
       4  changes   the same feature flags on prodmq-2            through helper pods, deleted afterwards

@@ -145,7 +145,7 @@ fn force_boots_a_running_container() {
     test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s folders copied
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s prodmq-0, prodmq-1 held back
        0.0s prodmq-2 waiting for tables of its peers (9 tries left)
        0.0s prodmq-2 released
@@ -167,8 +167,6 @@ fn force_boots_a_running_container() {
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-1 on data-prodmq-1) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-1.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (pod prodmq-mqctl-reader-2 on data-prodmq-2) set -eu folder=/var/lib/rabbitmq/mnesia/rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local copy=/var/lib/rabbitmq/mnesia/mqctl-copy-of-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local n=1 rm -rf "$copy.new" while [ -e "$copy.$n" ]; do n=$((n + 1)); done needs=$(du -sk "$folder" | cut -f 1) set -- $(df -Pk "$folder" | tail -n 1) has=$4 if [ "$needs" -ge "$has" ]; then echo "a copy of $folder needs $needs KiB, and $has are free"; exit 1; fi cp -a "$folder" "$copy.new" mv "$copy.new" "$copy.$n"
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m pod/prodmq-mqctl-reader-0 pod/prodmq-mqctl-reader-1 pod/prodmq-mqctl-reader-2
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "force-boot", first ["prodmq-2"])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- sh -s mqctl_cluster:force_load {}
@@ -176,8 +174,6 @@ fn force_boots_a_running_container() {
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
-    kubectl TARGET annotate statefulset prodmq --overwrite mqctl/recovery-
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name { "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-mqctl-evidence" } }
     "#);
 }
 
@@ -198,7 +194,7 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
     test/rabbitmq/prodmq: force-boot: 6 to change, 1 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s folders copied
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s prodmq-0, prodmq-1 held back
        0.0s prodmq-2 waiting for tables of its peers (9 tries left)
        0.0s succeeded after 3 tries
@@ -210,8 +206,6 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     (helper pods copy the folders of all 3 brokers)
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "force-boot", first ["prodmq-2"])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET exec --stdin prodmq-2 --container rabbitmq -- timeout -k 2 50 sh -s dir=$RABBITMQ_MNESIA_DIR if [ -z "$dir" ]; then dir=${RABBITMQ_MNESIA_BASE:-/var/lib/rabbitmq/mnesia}/${RABBITMQ_NODENAME:-rabbit@prodmq-2.prodmq-headless.rabbitmq.svc.cluster.local}; fi [ -e "$dir/schema.DAT" ] && touch "$dir/force_load"
@@ -222,7 +216,6 @@ fn counts_the_attempts_of_a_force_boot_by_file() {
     kubectl TARGET delete --ignore-not-found '--wait=true' --timeout 2m configmap/prodmq-hold
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
-    (mqctl deletes the saved progress)
     "#);
 }
 
@@ -247,7 +240,7 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     test/rabbitmq/prodmq: force-boot: 7 to change, 1 to destroy
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
        0.0s folders copied
-       0.0s progress saved in ConfigMap prodmq-mqctl-evidence
+       0.0s progress saved in the journal
        0.0s prodmq-0, prodmq-1 held back
        0.0s prodmq-2 starts with a force boot
        0.0s prodmq-2 ready
@@ -262,8 +255,6 @@ fn removes_the_force_boot_command_from_the_statefulset() {
        0.0s (3 brokers become ready, pass all checks, and the recovery ends)
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name (ConfigMap "prodmq-mqctl-evidence")
     (helper pods copy the folders of all 3 brokers)
-    kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl-recovery --filename - --output name (ConfigMap "prodmq-mqctl-evidence": "force-boot", first ["prodmq-2"])
-    kubectl TARGET annotate statefulset prodmq --overwrite 'mqctl/recovery=force-boot'
     kubectl TARGET apply --server-side --force-conflicts --field-manager mqctl --filename - --output name { "apiVersion": "v1", "data": { "pods": "prodmq-0\nprodmq-1\n" }, "kind": "ConfigMap", "metadata": { "labels": { "app.kubernetes.io/instance": "prodmq", "app.kubernetes.io/managed-by": "mqctl" }, "name": "prodmq-hold" } }
     kubectl TARGET delete --ignore-not-found --grace-period 10 '--wait=true' --timeout 10m pod/prodmq-0 pod/prodmq-1
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"OnDelete"})
@@ -273,7 +264,6 @@ fn removes_the_force_boot_command_from_the_statefulset() {
     kubectl TARGET exec prodmq-0 --container start-gate -- touch /tmp/go
     kubectl TARGET exec prodmq-1 --container start-gate -- touch /tmp/go
     kubectl TARGET apply --server-side --force-conflicts --field-manager helm --filename - (StatefulSet: "Parallel", 3 replicas, ordinals null, update {"type":"RollingUpdate"})
-    (mqctl deletes the saved progress)
     "#);
     assert_resumes(trap, &[&FORCE[..], &["--method", "statefulset"]].concat());
 }

@@ -21,7 +21,7 @@ fn recovery(set: &Value) -> Value {
 
 /// Objects that pass for the saved StatefulSet of `prodmq`, and that mqctl must never apply.
 fn hostile_objects() -> [Value; 4] {
-    let genuine = stateful_set("Parallel", true);
+    let genuine = stateful_set("Parallel", false);
 
     let mut list = genuine.clone();
     list["kind"] = "List".into();
@@ -68,7 +68,7 @@ fn a_forged_statefulset_is_never_applied() {
 #[test]
 fn a_forged_statefulset_cannot_make_kubernetes_delete_volumes() {
     let world = deadlock();
-    let mut set = stateful_set("Parallel", true);
+    let mut set = stateful_set("Parallel", false);
     set["spec"]["persistentVolumeClaimRetentionPolicy"] = json!({"whenScaled": "Delete"});
     world.record("recovery", &recovery(&set));
 
@@ -105,7 +105,7 @@ fn unusable_journals() -> Vec<Value> {
     let mut newer = objects::journal(&json!({"somethingNew": true}));
     newer["data"]["format"] = "2".into();
 
-    let mut other_pod = recovery(&stateful_set("Parallel", true));
+    let mut other_pod = recovery(&stateful_set("Parallel", false));
     other_pod["details"]["lost"] = json!(["database-0"]);
     let stop = json!({"replicas": 3, "generation": 9, "since": "2026-01-01T00:00:00Z", "user": "a\nhint: b"});
     let contents = [

@@ -116,13 +116,11 @@ fn deletes_the_secret_of_the_chart_when_no_pod_uses_it() {
         .iter()
         .map(|call| call.to_string().lines().next().unwrap().to_owned())
         .collect();
-    assert_snapshot!(lines.join("\n"), @"
+    assert_snapshot!(lines.join("\n"), @r"
     kubectl --context test --namespace rabbitmq patch secret prodmq-mqctl-credentials --type merge --patch-file /dev/stdin
-    kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials --overwrite 'mqctl/outgoing-secrets=prodmq'
     kubectl --context test --namespace rabbitmq annotate secret prodmq --overwrite 'helm.sh/resource-policy=keep'
     helm upgrade --install prodmq profiles/../charts/stable-like --values - --history-max 10 --timeout 600s --namespace rabbitmq --kube-context test
     kubectl --context test --namespace rabbitmq delete --ignore-not-found '--wait=true' --timeout 2m secret/prodmq
-    kubectl --context test --namespace rabbitmq annotate secret prodmq-mqctl-credentials mqctl/outgoing-secrets-
     ");
     assert!(!world.path("cluster/secret.prodmq").exists(), "{run}");
     assert!(!text(&world, &format!("cluster/secret.{MINE}")).contains("outgoing"), "{run}");

@@ -323,7 +323,8 @@ fn estimates_restarts_from_previous_startup_times() {
 fn refuses_a_template_that_hides_the_data() {
     let mount = "{name: data, mountPath: /var/lib/rabbitmq}";
     let world = changed(&DEPLOYED.replace(mount, &mount.replace('}', ", subPath: new}")));
-    let deployed: Value = serde_yaml::from_str(DEPLOYED.rsplit("---").next().unwrap()).unwrap();
+    let deployed = DEPLOYED.split("---").find(|it| it.contains("kind: StatefulSet")).unwrap();
+    let deployed: Value = serde_yaml::from_str(deployed).unwrap();
     let mut set = objects::stateful_set(3, "");
     set["spec"] = deployed["spec"].clone();
     world.object("statefulset.prodmq", &set);

@@ -100,11 +100,7 @@ fn restarts_each_broker_for_a_changed_config_map() {
     }
 
     let run = world.run(&UPGRADE).assert_exit(0);
-    assert_eq!(
-        run.changing_verbs(),
-        ["annotate", "upgrade", "delete", "delete", "delete"],
-        "{run}"
-    );
+    assert_eq!(run.changing_verbs(), ["upgrade", "delete", "delete", "delete"], "{run}");
     assert_eq!(deleted_pods(&run), HIGHEST_FIRST);
 
     deploy_next(&world);

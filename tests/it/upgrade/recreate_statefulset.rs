@@ -147,10 +147,10 @@ fn expands_volumes_before_recreating_the_statefulset() {
     let pods = || PODS.map(|pod| std::fs::read(world.path(&format!("cluster/pod.{pod}"))).unwrap());
     let before = pods();
     let run = world.run(&RECREATE).assert_exit(0);
-    assert_snapshot!(abbreviate(&run.stderr), @"
+    assert_snapshot!(abbreviate(&run.stderr), @r"
     test/rabbitmq/prodmq: upgrade: 3 to change, 0 to destroy
        0.0s 16Gi requested for data-prodmq-0, data-prodmq-1, data-prodmq-2
-       0.0s StatefulSet prodmq deleted without its pods; saved in ConfigMap prodmq-mqctl-evidence
+       0.0s StatefulSet prodmq deleted without its pods; saved in the journal
        0.0s helm release upgraded
        0.0s (3 brokers become ready)
        0.0s one cluster, no alarm, logged in as user
@@ -216,7 +216,7 @@ fn clears_an_interrupted_helm_upgrade() {
     let world = cut_short();
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = world.run(&RECREATE).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["delete", "upgrade", "apply"], "{run}");
+    assert_eq!(run.changing_verbs(), ["delete", "upgrade"], "{run}");
     assert!(
         run.plan_changes()[0].args.contains(&"secret/sh.helm.release.v1.prodmq.v2".to_owned()),
         "{run}"

@@ -34,19 +34,34 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
         }
     }
 
-    // The recovery may have run in the middle of another operation.
-    let name = &input.release.profile.name;
-    let next = if input.state.operation_around_recovery().is_some() { "abandon" } else { "doctor" };
     let mut plan = Plan {
         summary: "abandon the interrupted recovery".to_owned(),
         warnings,
-        next_steps: vec![text!["Abandoned. Next: ", mqctl![next, name]]],
+        next_steps: next_steps(input),
         ..recovery.into_plan(steps)
     };
     if let Some(request) = &mut plan.lease {
         request.unfinished = None;
     }
     Ok(plan)
+}
+
+/// The outage that led to the recovery is usually still there.
+fn next_steps(input: &RecoveryInput<'_>) -> Vec<Text> {
+    let name = &input.release.profile.name;
+    let next = if !input.evidence.healthy() {
+        mqctl!["recover", name, "--strategy", "auto"]
+    } else if input.state.operation_around_recovery().is_some() {
+        mqctl!["abandon", name]
+    } else {
+        mqctl!["status", name]
+    };
+
+    let mut lines = vec![text!["Abandoned. Next: ", next]];
+    if !input.evidence.healthy() && input.release.profile.discovered.is_none() {
+        lines.push(text!["If the profile has to change first: ", mqctl!["upgrade", name]]);
+    }
+    lines
 }
 
 /// Returns a warning if data may be lost because brokers that were held back start with the others.

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::json;
 
-use super::{CREATE, RESTORE, VERIFY, mqctl};
+use super::{CREATE, RESTORE, VERIFY};
 use crate::drill::advice::shell;
 use crate::drill::ledger::Loss;
 use crate::drill::release::Release;
