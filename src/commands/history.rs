@@ -12,6 +12,7 @@ use crate::release::journal::{Change, Entry, Outcome};
 use crate::release::live::Live;
 use crate::release::observe::{StateQuery, require_readable_journal};
 use crate::release::state::Unfinished;
+use crate::system::secret::SecretStore;
 use crate::text::{Style, Text};
 use crate::ui::output::{self, format_age};
 use crate::ui::page::{Page, Table};
@@ -39,8 +40,12 @@ pub(crate) fn run(args: &HistoryArgs, context: &Context) -> Result<ExitCode> {
     let Release { profile, target, names } = &release;
     context.require_kubectl()?;
 
-    let query = StateQuery { asks_helm: false, ..StateQuery::new(&release, &[]) };
-    let mut live = Live::observe(&context.tools, &query)?;
+    // Like `status`, this works without the permission to read Secrets.
+    let query = StateQuery::new(&release, &[]);
+    let reply = context.tools.run(&query.get(), &SecretStore::default())?;
+    let (state, _refused) = query.read_objects(&reply, &[])?;
+
+    let mut live = Live::new(&release, state);
     require_readable_journal(&live)?;
     if let Some(problem) = live.stored_journal.problem() {
         let mut refusal = problem.refusal(target, &names.journal, &profile.name);

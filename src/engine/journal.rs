@@ -5,7 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use super::execution::Execution;
 use super::report::ExecutionReport;
@@ -13,7 +13,7 @@ use super::{Action, LeaseRequest, Plan, Task};
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
-use crate::error::{ErrorKind, kind_of};
+use crate::error::{ErrorKind, Failure, kind_of};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
@@ -253,6 +253,7 @@ impl<'a> Writer<'a> {
         edit: &dyn Fn(&mut Journal),
         confirm_lock: &dyn Fn() -> Result<()>,
     ) -> Result<()> {
+        self.require_usable(&self.stored)?;
         if self.stored != StoredJournal::Unknown && self.try_write(edit).is_ok() {
             return Ok(());
         }
@@ -261,20 +262,28 @@ impl<'a> Writer<'a> {
         // and then this process must stop.
         confirm_lock()?;
         self.fetch()?;
+        self.require_usable(&self.stored)?;
         self.try_write(edit)
     }
 
-    fn try_write(&mut self, edit: &dyn Fn(&mut Journal)) -> Result<()> {
+    fn require_usable(&self, journal: &StoredJournal) -> Result<(), Failure> {
         let LeaseRequest { journal_name, profile, .. } = self.request;
-        if let Some(problem) = self.stored.problem() {
-            return Err(problem.refusal(self.target, journal_name, profile).into());
+        match journal.problem() {
+            Some(problem) => Err(problem.refusal(self.target, journal_name, profile)),
+            None => Ok(()),
         }
+    }
 
+    fn try_write(&mut self, edit: &dyn Fn(&mut Journal)) -> Result<()> {
         let mut journal = self.stored.content().cloned().unwrap_or_default();
         edit(&mut journal);
 
         let version = self.stored.version();
-        let manifest = journal.manifest(self.target, journal_name, version);
+        let manifest = journal.manifest(self.target, &self.request.journal_name, version);
+        if let Some(problem) = StoredJournal::read(&manifest).problem() {
+            bail!("the next run would find that the journal {problem}");
+        }
+
         let call = match version {
             Some(_) => kubectl::replace(self.target, &manifest),
             None => kubectl::create_any(self.target, vec![StdinPart::Text(manifest.to_string())]),

@@ -111,6 +111,11 @@ impl Lease {
         machine::has_exited(&self.process) || machine::is_current(&self.process)
     }
 
+    /// Whether another program than mqctl has created the Lease.
+    pub(crate) fn is_foreign(&self) -> bool {
+        self.process.pid.is_empty()
+    }
+
     /// Returns a Lease that is to be created now.
     pub fn new(holder: String, process: ProcessIdentity, now: String) -> Self {
         Self {

@@ -117,7 +117,7 @@ fn stop_all(live: &Live, set: &BrokerSet, reason: &Shutdown) -> Vec<Step> {
     let mut announcement = announce();
     match reason {
         Shutdown::Stop { user, now } if live.journal.stop.is_none() => {
-            steps.push(record_stop(target, Stop::new(size, set.generation, *now, user.clone())));
+            steps.push(record_stop(target, Stop::new(size, set.generation, *now, user)));
         }
         Shutdown::Stop { .. } | Shutdown::Purge => {}
         Shutdown::NewCookie | Shutdown::Redeploy | Shutdown::Uninstall => {

@@ -179,17 +179,19 @@ fn bring_back_stopped_brokers(live: &Live, statuses: &[(String, BrokerStatus)]) 
 
     let mut steps = Vec::new();
     for (pod, _) in stopped {
-        let mut step = Step::changes(format!("restart {pod}"), "its broker was stopped");
-        let is_forgotten = members.iter().all(|member| pod_of(member) != *pod);
-        if is_forgotten {
+        let title = format!("restart {pod}");
+        let is_member = members.iter().any(|member| pod_of(member) == *pod);
+        let mut step = if is_member {
+            Step::changes(title, "its broker was stopped")
+        } else {
             // With its old data, the broker would still believe that it's a member.
-            step.detail = "the cluster has forgotten it, so it joins as a new broker".to_owned();
-            step = step.run(membership::leave(target, pod, &peer.node, &[]));
-        }
+            let detail = "the cluster has forgotten it, so it joins as a new broker";
+            Step::changes(title, detail).run(membership::leave(target, pod, &peer.node, &[]))
+        };
 
         let pods = vec![pod.clone()];
         step = roll::delete_stuck_pods(live, step, &pods);
-        if is_forgotten {
+        if !is_member {
             let join = membership::join(target, pod, &peer.node);
             step = step.wait(Condition::Booted(pods.clone())).repeat(join);
         }
@@ -229,7 +231,7 @@ fn next_steps(live: &Live) -> Vec<Text> {
     let mut lines = vec![text!["Abandoned. Next: ", next]];
 
     if let Some(file) = live.journal.rebuild().and_then(|rebuild| rebuild.backup.as_ref()) {
-        lines.push(format!("The definitions of the old cluster are in {}", file.display()).into());
+        lines.push(format!("The definitions of the old cluster are in {file}").into());
     }
     match operation {
         Some(OperationKind::Migrate) => lines.push(text![

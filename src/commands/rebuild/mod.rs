@@ -25,6 +25,7 @@ use crate::release::observe::require_permissions;
 use crate::release::{quota, users};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::text::Text;
+use crate::text::printable::one_line;
 use planner::RebuildInput;
 use source::SourceInput;
 
@@ -132,7 +133,10 @@ fn prepare(
             _ => planner::identities(&state),
         },
         queue_type: state.initial_queue_type().map(str::to_owned),
-        backup: source.import.as_ref().map(|import| import.definitions.file.clone()),
+        backup: source
+            .import
+            .as_ref()
+            .map(|import| one_line(&import.definitions.file.to_string_lossy())),
     };
 
     let offer = offer::before_loss(release, &state).filter(|_| !is_replaced);

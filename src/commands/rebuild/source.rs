@@ -46,7 +46,9 @@ impl SourceInput<'_> {
         }
 
         match self.state.journal.rebuild() {
-            Some(Rebuild { backup: Some(file), .. }) => self.read_file(&self.locate(file)?),
+            Some(Rebuild { backup: Some(file), .. }) => {
+                self.read_file(&self.locate(Path::new(file))?)
+            }
             Some(_) => Ok(no_import()),
             None => self.read_file(&self.last_backup()?),
         }

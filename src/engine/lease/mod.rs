@@ -184,7 +184,8 @@ pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
     let additional = own.additional.iter().map(|other| (&other.target, &other.lease, &other.claim));
 
     for (target, name, request) in additional.chain([(&plan.target, &plan.names.lease, own)]) {
-        let Some(previous) = request.from.as_ref().filter(|lease| lease.is_expired) else {
+        let Some(previous) = request.from.as_ref().filter(|it| it.is_expired && !it.is_foreign())
+        else {
             continue;
         };
 

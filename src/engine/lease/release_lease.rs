@@ -163,6 +163,15 @@ impl<'a> ReleaseLease<'a> {
     /// Takes over the Lease of a dead process or, for `mqctl abandon`, of a process that may still
     /// run.
     fn take_over(&self, previous: &Lease) -> Result<()> {
+        if previous.is_foreign() {
+            let message = format!("Lease `{}` belongs to another program: {previous}", self.name);
+            let delete = self.target.kubectl(&["delete", "lease", self.name]);
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+                .hint(delete.comment("if nothing needs it"))
+                .code(ErrorCode::Locked)
+                .into());
+        }
+
         let resource_version = self.version_of(previous)?;
         let own = Lease { resource_version, ..self.new_lease() };
         let reply =

@@ -1,7 +1,6 @@
 //! The operations in the journal, each with the data that it needs after an interruption.
 
 use std::fmt;
-use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +9,7 @@ use crate::release::live::MAX_BROKERS;
 use crate::release::state::backup::BackupNote;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{ReleaseName, is_dns_name};
+use crate::text::printable::one_line;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "camelCase")]
@@ -72,7 +72,7 @@ pub struct Rebuild {
     /// The default queue type of the old cluster. Clients that name no type depend on it.
     pub queue_type: Option<String>,
     /// The absolute path of the definitions to import, on the computer that began the rebuild.
-    pub backup: Option<PathBuf>,
+    pub backup: Option<String>,
 }
 
 /// It's recorded before anything is deleted.
@@ -111,8 +111,9 @@ pub struct Stop {
 impl Stop {
     /// Returns the record to write before the first broker stops. Each stopped broker increases the
     /// generation by one.
-    pub fn new(replicas: u32, generation: u64, since: Timestamp, user: String) -> Self {
-        Self { replicas, generation: generation.saturating_add(replicas.into()), since, user }
+    pub fn new(replicas: u32, generation: u64, since: Timestamp, user: &str) -> Self {
+        let generation = generation.saturating_add(replicas.into());
+        Self { replicas, generation, since, user: one_line(user) }
     }
 
     /// Whether a broker has stopped, and no other program has scaled the StatefulSet since.

@@ -33,6 +33,7 @@ pub(crate) fn verify(
 
     if !state.journal.replaced_secrets.is_empty() {
         state.journal.replaced_secrets = kept_secrets(tools, release, &state.journal)?;
+        state.stored_journal = state.stored_journal.with_content(state.journal.clone());
     }
     Ok(())
 }

@@ -55,7 +55,7 @@ impl ClusterState {
             "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
             "ConfigMap" if name == names.start_gate => self.pods_held_back = true,
             "ConfigMap" if name == names.journal => {
-                self.stored_journal = StoredJournal::read(object)
+                self.stored_journal = StoredJournal::read(object);
             }
             "ConfigMap" if name == names.evidence => {
                 self.evidence = Existence::Present(objects::read(object)?);

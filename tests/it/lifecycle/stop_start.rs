@@ -40,11 +40,11 @@ fn stops_brokers_in_order_and_keeps_the_release() {
     let before = world.files_below("cluster");
     let run = world.run(&STOP).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["annotate", "scale", "scale", "scale"]);
-    assert_snapshot!(run.output(), @"
+    assert_snapshot!(run.output(), @r"
     $ mqctl stop prodmq --yes   [exit 0]
     prodmq is stopped and keeps its data.   mqctl start prodmq
     test/rabbitmq/prodmq: stop: 5 to change, 0 to destroy
-       0.0s stop recorded on the StatefulSet
+       0.0s stop recorded in the journal
        0.0s shutdown announced
        0.0s prodmq-2 stopped
        0.0s prodmq-1 stopped

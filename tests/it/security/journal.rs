@@ -143,6 +143,18 @@ fn an_unusable_journal_blocks_only_changes_and_has_a_way_out() {
 }
 
 #[test]
+fn another_lease_with_the_name_of_the_lock_is_left_alone() {
+    let world = World::installed();
+    let mut lease = objects::foreign_lease(0);
+    lease["metadata"]["annotations"] = json!({});
+    world.object("lease.prodmq-mqctl", &lease);
+
+    for command in ["stop", "abandon"] {
+        run(&world, &[command, "prodmq"]).assert_exit(78).assert_unchanged();
+    }
+}
+
+#[test]
 fn another_configmap_with_the_name_of_the_journal_is_left_alone() {
     let world = World::installed();
     world.write(JOURNAL, &objects::named("ConfigMap", "prodmq-mqctl-journal").to_string());

@@ -160,10 +160,8 @@ fn expands_volumes_before_recreating_the_statefulset() {
     assert_eq!(verbs, ["patch", "delete", "upgrade"], "{run}");
     assert_snapshot!(calls(&run), @r#"
     kubectl patch persistentvolumeclaim data-prodmq-0 data-prodmq-1 data-prodmq-2 --patch '{"spec":{"resources":{"requests":{"storage":"16Gi"}}}}'
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-upgrade --filename - --output name <StatefulSet kept>
     kubectl delete statefulset prodmq '--cascade=orphan' --ignore-not-found
     helm --values - --history-max 10 600s --namespace rabbitmq --kube-context test
-    kubectl apply --server-side --force-conflicts --field-manager mqctl-upgrade --filename - --output name
     "#);
     assert_eq!(pods(), before, "no pod was changed");
     assert!(run.journal_calls.iter().any(|call| call.stdin.contains("savedStatefulSet")));
@@ -224,7 +222,7 @@ fn clears_an_interrupted_helm_upgrade() {
     let world = cut_short();
     world.object("release", &objects::release("pending-upgrade", "2"));
     let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
-    assert_eq!(run.changing_verbs(), ["delete", "apply", "apply"], "{run}");
+    assert_eq!(run.changing_verbs(), ["delete", "apply"], "{run}");
 }
 
 #[test]
