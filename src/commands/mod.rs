@@ -2,7 +2,7 @@
 //! page.
 
 pub(crate) mod abandon;
-pub(crate) mod backup;
+pub mod backup;
 mod bindings;
 pub(crate) mod check;
 pub(crate) mod clients;

@@ -146,7 +146,8 @@ pub struct Globals {
 
     /// Allow commands that the profile runs to get secrets
     ///
-    /// By default, mqctl runs only commands that you have approved at a terminal.
+    /// By default, mqctl runs only commands that you have approved at a terminal. This also allows
+    /// rclone and sftp repositories, and the files and variables that a restored profile reads.
     #[arg(
         long,
         global = true,

@@ -42,8 +42,13 @@ impl Context {
         let lookup = ChartLookup { tools: &self.tools, interactivity, policy };
         // Reading the profile may start Helm, which must not inherit the secrets.
         self.tools.remove_from_env(secret_variables::in_file(path));
-        let mut profile =
+        let profile =
             profile::load_with(path, &|wanted| lookup.metadata(wanted)).map_err(invalid_profile)?;
+        self.load_parsed(profile)
+    }
+
+    /// Makes this the profile of the command, whether or not its file exists.
+    pub(crate) fn load_parsed(&self, mut profile: Profile) -> Result<Release> {
         self.tools.remove_from_env(secret_variables::in_credentials(&profile.credentials));
 
         let mut target = self.target(&profile)?;

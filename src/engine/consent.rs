@@ -32,11 +32,18 @@ pub(crate) fn require_consent(context: &Context, plan: &Plan) -> Result<Consent>
     // delete no more data.
     let may_modify = context.globals.yes || confirm == Some(plan.target.release.as_str());
 
+    let needs_name = plan.steps.iter().find_map(|step| step.needs_release_name);
+    if let Some(reason) = needs_name.filter(|_| plan.impact() < Impact::Destructive) {
+        return confirm_by_name(context.interactivity, plan, confirm, reason);
+    }
+
     match plan.impact() {
         Impact::ReadOnly | Impact::Additive => Ok(Consent::Immediate),
         Impact::Modifying if may_modify => Ok(Consent::Immediate),
         Impact::Modifying => confirm_changes(context.interactivity, plan),
-        Impact::Destructive => confirm_by_name(context.interactivity, plan, confirm),
+        Impact::Destructive => {
+            confirm_by_name(context.interactivity, plan, confirm, "this deletes data")
+        }
     }
 }
 
@@ -54,14 +61,16 @@ fn confirm_changes(interactivity: Interactivity, plan: &Plan) -> Result<Consent>
     Ok(Consent::Prompted)
 }
 
-/// Requires the release's name for a plan that deletes data. If the release is protected, the user
-/// must type the name at a terminal, and `--confirm` is not enough.
+/// Requires the release's name. If the plan deletes data of a protected release, the user must
+/// type the name at a terminal, and `--confirm` is not enough.
 fn confirm_by_name(
     interactivity: Interactivity,
     plan: &Plan,
     confirm: Option<&str>,
+    reason: &str,
 ) -> Result<Consent> {
     let release = &plan.target.release;
+    let is_protected = plan.protected && plan.impact() == Impact::Destructive;
 
     if let Some(name) = confirm {
         if name != release {
@@ -70,7 +79,7 @@ fn confirm_by_name(
                 Command::mqctl(plan.command.split(' ')).unquoted("…").args(["--confirm", release]),
             ));
         }
-        if !plan.protected {
+        if !is_protected {
             return Ok(Consent::Immediate);
         }
     }
@@ -79,7 +88,7 @@ fn confirm_by_name(
         return ask_for_name(release);
     }
 
-    if plan.protected {
+    if is_protected {
         let unprotect = kubectl::remove_annotation(&plan.target, &plan.names.secret, PROTECTED);
         return Err(missing_consent(
             format!("`{release}` is protected: to delete its data, type its name at a terminal"),
@@ -91,7 +100,7 @@ fn confirm_by_name(
         ));
     }
     Err(missing_consent(
-        "this deletes data and needs confirmation, but mqctl runs non-interactively",
+        format!("{reason} and needs confirmation, but mqctl runs non-interactively"),
         format!("check the plan with --dry-run, then confirm with --confirm {release}"),
     ))
 }

@@ -44,6 +44,9 @@ pub struct Step {
     pub hooks: Vec<Hook>,
     /// The differences that are printed below all steps, also in a pipeline.
     pub diff: Option<Page>,
+    /// Why `--yes` isn't enough although the step deletes nothing, such as "this runs code from the
+    /// backup".
+    pub(crate) needs_release_name: Option<&'static str>,
 }
 
 impl Step {
@@ -63,6 +66,7 @@ impl Step {
             losses: Vec::new(),
             hooks: Vec::new(),
             diff: None,
+            needs_release_name: None,
         }
     }
 

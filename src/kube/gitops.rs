@@ -43,7 +43,8 @@ pub enum SyncState {
     SuspendedByMqctl,
     /// A person has suspended it, or starts each sync by hand.
     Inactive,
-    /// It is in another cluster, or the user may not read or change it.
+    /// It is in another cluster, the user may not read or change it, or it doesn't list the
+    /// release.
     OutOfReach,
 }
 

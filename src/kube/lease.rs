@@ -20,6 +20,9 @@ use crate::text::mqctl;
 /// dead.
 pub const LEASE_DURATION: Duration = Duration::from_secs(45);
 
+/// Anyone in the namespace can write a Lease, and mqctl waits for as long as it lasts.
+const LONGEST_DURATION: Duration = Duration::from_secs(120);
+
 /// How far the clocks of two computers may differ.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(75);
 
@@ -76,7 +79,9 @@ impl From<LeaseObject> for Lease {
         };
         Self {
             renewed: spec.renew_time,
-            duration: spec.lease_duration_seconds.map_or(LEASE_DURATION, Duration::from_secs),
+            duration: spec.lease_duration_seconds.map_or(LEASE_DURATION, |seconds| {
+                Duration::from_secs(seconds).min(LONGEST_DURATION)
+            }),
             uid: metadata.uid,
             resource_version: metadata.resource_version,
             ..Self::new(spec.holder_identity, process, spec.acquire_time)

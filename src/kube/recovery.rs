@@ -7,6 +7,7 @@ use super::objects::Kind;
 use super::op::{Effect, Op};
 use super::target::{INSTANCE, Target};
 use crate::system::process::StdinPart;
+use crate::text::shell;
 
 /// Returns the ConfigMap that makes the start gate of the built-in chart hold these pods back.
 pub fn start_gate_config_map(name: &str, target: &Target, pods: &[String]) -> Value {
@@ -114,13 +115,14 @@ pub fn retain_volume(target: &Target, volume: &str) -> Op {
 
 /// Returns a script that moves the data of a stopped broker to `mqctl-copy-of-POD.N` in `base`.
 pub fn set_data_aside(base: &str, pod: &str) -> String {
-    format!("base={} pod={pod}\n{}", shell_words::quote(base), include_str!("set_data_aside.sh"))
+    let [base, pod] = [base, pod].map(shell::quote);
+    format!("base={base} pod={pod}\n{}", include_str!("set_data_aside.sh"))
 }
 
 /// Returns a script that repairs the damaged files of one `kind` in a broker's folder. The volume
 /// may be the only place where a helper pod can write the program.
 pub fn repair_file(base: &str, broker: &str, kind: &str) -> String {
-    let base = shell_words::quote(base);
+    let [base, broker] = [base, broker].map(shell::quote);
     let program = include_str!("repair_file.erl");
     format!(
         "set -eu\n\
@@ -143,6 +145,7 @@ pub fn force_load_script(base: &str, broker: &str) -> String {
 /// in the evidence. `broker` is needed because some charts do not set the broker's name with a
 /// variable.
 fn in_data_folder(base: &str, broker: &str, command: &str) -> String {
+    let [base, broker] = [base, broker].map(shell::quote);
     format!(
         "dir=$RABBITMQ_MNESIA_DIR\n\
          if [ -z \"$dir\" ]; then \
@@ -155,6 +158,7 @@ fn in_data_folder(base: &str, broker: &str, command: &str) -> String {
 /// not enough space. Older copies stay, because they may contain what an earlier force boot
 /// deleted.
 pub fn copy_folder(base: &str, broker: &str) -> String {
+    let [base, broker] = [base, broker].map(shell::quote);
     format!(
         "set -eu\n\
          folder={base}/{broker} copy={base}/mqctl-copy-of-{broker} n=1\n\
@@ -173,6 +177,7 @@ pub fn copy_folder(base: &str, broker: &str) -> String {
 /// Returns a script that writes the list of a broker's feature flags, either completely or not at
 /// all. It first keeps a copy of the old file, and fails if there is no old file.
 pub fn write_feature_flags_script(base: &str, broker: &str, list: &str) -> String {
+    let [base, broker] = [base, broker].map(shell::quote);
     format!(
         "set -eu\n\
          file=${{RABBITMQ_MNESIA_BASE:-{base}}}/{broker}-feature_flags\n\
@@ -192,6 +197,7 @@ pub fn write_feature_flags_script(base: &str, broker: &str, list: &str) -> Strin
 /// lock file was already removed since the broker last booted. Source: RabbitMQ 3.x,
 /// `rabbit_upgrade.erl`: the copy is complete before the lock file exists.
 pub fn remove_upgrade_lock(base: &str, broker: &str) -> String {
+    let [base, broker] = [base, broker].map(shell::quote);
     format!(
         "set -eu\n\
          folder={base}/{broker} tried={base}/mqctl-unlocked-{broker} \

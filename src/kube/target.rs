@@ -158,4 +158,14 @@ mod tests {
             ]
         );
     }
+
+    #[test]
+    fn prints_no_name_that_would_be_read_as_a_flag() {
+        let target = Target { namespace: "mq".to_owned(), ..Target::default() };
+        let delete = target.kubectl(&["delete", "pod", "--all"]).args(["--server=a b", "-s\n"]);
+        assert_eq!(
+            delete.to_string(),
+            "kubectl --namespace mq delete pod INVALID-NAME INVALID-NAME INVALID-NAME"
+        );
+    }
 }

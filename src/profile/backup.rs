@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::schema::{DNS_NAME, NOT_BLANK};
 use crate::system::units::ParseError;
+use crate::text::printable::is_harmless;
 
 /// Source: restic documentation, Preparing a new repository.
 const RESTIC_BACKENDS: [&str; 9] =
@@ -61,10 +63,45 @@ impl BackupSettings {
 }
 
 /// Where backups are stored.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(try_from = "String", into = "String")]
 pub enum Location {
     Folder(PathBuf),
     Restic(String),
+}
+
+impl Location {
+    /// restic starts rclone or ssh for these, with arguments from the repository. Both can be made
+    /// to run any command.
+    pub(crate) fn can_run_commands(&self) -> bool {
+        matches!(self.backend(), Some("rclone" | "sftp"))
+    }
+
+    /// Otherwise restic connects to it, with the credentials in its environment.
+    pub(crate) fn is_on_this_computer(&self) -> bool {
+        matches!(self.backend(), None | Some("local"))
+    }
+
+    fn backend(&self) -> Option<&str> {
+        match self {
+            Self::Folder(_) => None,
+            Self::Restic(repository) => repository.split(':').next(),
+        }
+    }
+}
+
+impl TryFrom<String> for Location {
+    type Error = ParseError;
+
+    fn try_from(text: String) -> Result<Self, ParseError> {
+        text.parse()
+    }
+}
+
+impl From<Location> for String {
+    fn from(location: Location) -> Self {
+        location.to_string()
+    }
 }
 
 impl FromStr for Location {
@@ -72,6 +109,10 @@ impl FromStr for Location {
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
         let expected = |form: &str| Err(ParseError(form.to_owned()));
+        if text.starts_with('-') || !text.chars().all(is_harmless) {
+            return expected("a repository without control characters or a leading `-`");
+        }
+
         let Some((backend, rest)) = text.split_once(':').filter(|(head, _)| !head.contains('/'))
         else {
             if text.trim().is_empty() {

@@ -13,8 +13,8 @@ use crate::chart::{
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
 use crate::system::secret::SecretKind;
-use crate::system::units::ReleaseName;
-use crate::text::Command;
+use crate::system::units::{ReleaseName, is_dns_name, is_label_key, is_label_value};
+use crate::text::{Command, printable};
 
 /// What the live objects say about a release. A bundle contains it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +73,31 @@ impl Discovered {
         profile.credentials.username.clone_from(&self.username);
         profile.discovered = Some(Box::new(self));
         Ok(profile)
+    }
+
+    /// Anyone in the namespace can choose these, and they end up in commands and scripts.
+    pub(crate) fn invalid_field(&self) -> Option<&'static str> {
+        let names = &self.names;
+        let services = [&names.client_service, &names.headless_service];
+        let is_path =
+            |path: &String| !path.starts_with('-') && path.chars().all(printable::is_harmless);
+        let mut labels = names.pod_labels.as_object().into_iter().flatten();
+        let has_valid_labels = is_label_key(&names.release_label)
+            && labels.all(|(key, value)| {
+                is_label_key(key) && value.as_str().is_some_and(is_label_value)
+            });
+
+        let checks = [
+            ("workload name", is_dns_name(&names.stateful_set)),
+            ("pod name", self.pod_of_deployment.as_deref().is_none_or(is_dns_name)),
+            ("container name", is_dns_name(&names.container)),
+            ("Service name", services.iter().all(|name| is_dns_name(name))),
+            ("volume claim template", is_dns_name(&names.claim_template)),
+            ("volume claim name", self.single_claim.as_deref().is_none_or(is_dns_name)),
+            ("data path", is_path(&names.volume) && is_path(&names.data_dir)),
+            ("label", has_valid_labels),
+        ];
+        checks.into_iter().find(|(_, is_valid)| !is_valid).map(|(field, _)| field)
     }
 
     /// Any chart but mqctl's own counts as a custom one, none of whose values is known.

@@ -252,7 +252,13 @@ pub fn read(reply: &CommandOutput) -> Result<BrokerStatus, String> {
 }
 
 /// Returns the pod of a broker, for example `q-0` for `rabbit@q-0.q-headless.n.svc…`.
+///
+/// The name comes from a broker or its log, and ends up in commands and scripts. So anything that a
+/// host name can't contain becomes `_`, which no pod has in its name.
 pub(crate) fn pod_of(broker: &str) -> String {
     let host = broker.split_once('@').map_or(broker, |(_, host)| host);
-    host.split('.').next().unwrap_or(host).to_owned()
+    let pod = host.split('.').next().unwrap_or(host);
+
+    let is_valid = |position, c: char| c.is_ascii_alphanumeric() || (c == '-' && position > 0);
+    pod.char_indices().map(|(position, c)| if is_valid(position, c) { c } else { '_' }).collect()
 }

@@ -7,13 +7,29 @@ use serde_json::Value;
 use super::journal::Rebuild;
 use super::state::{BrokerPod, ClusterState};
 use crate::chart::ResourceNames;
+use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release, record};
 use crate::system::yaml;
 
 /// The size comes from objects that anyone in the namespace can edit, and decides how many names
 /// mqctl asks for and how many processes it starts.
-pub(super) const MAX_BROKERS: u32 = 64;
+pub(crate) const MAX_BROKERS: u32 = 64;
+
+/// # Errors
+/// The StatefulSet of the target has more replicas than mqctl can work with.
+pub(super) fn require_plausible_size(target: &Target, replicas: u32) -> Result<(), Failure> {
+    if replicas <= MAX_BROKERS {
+        return Ok(());
+    }
+
+    let message = format!(
+        "StatefulSet `{}` has {replicas} replicas, but mqctl manages at most {MAX_BROKERS} brokers",
+        target.stateful_set
+    );
+    let show = target.kubectl(&["describe", "statefulset", &target.stateful_set]);
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(show))
+}
 
 /// The complete state of a release, with the number of brokers that it really has.
 ///

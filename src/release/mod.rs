@@ -2,10 +2,11 @@
 //! profile.
 
 pub mod applications;
+pub(crate) mod approval;
 pub mod catalogue;
 pub(crate) mod chart_match;
 pub mod credentials;
-pub(crate) mod discovery;
+pub mod discovery;
 pub mod drift;
 pub(crate) mod events;
 pub mod external_service;

@@ -5,7 +5,10 @@ use std::path::Path;
 
 use serde::{Serialize, Serializer};
 
-use super::{Text, command_name, shell};
+use super::{Text, command_name, flags, shell};
+
+/// Takes the place of a name that the program would read as a flag.
+const INVALID_NAME: &str = "INVALID-NAME";
 
 /// `Display` prints the command with every word quoted for a shell, so a name from the cluster
 /// stays one argument.
@@ -51,7 +54,16 @@ impl Command {
     #[must_use]
     pub fn args(mut self, words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         self.words.extend(words.into_iter().map(|word| shell::quote(word.as_ref()).into_owned()));
+        while let Some(position) = self.unknown_flag() {
+            INVALID_NAME.clone_into(&mut self.words[position]);
+        }
         self
+    }
+
+    fn unknown_flag(&self) -> Option<usize> {
+        let (program, args) = self.words.split_first().filter(|_| !self.is_mqctl())?;
+        let args: Vec<&str> = args.iter().map(|word| shell::without_opening_quote(word)).collect();
+        Some(flags::first_unknown(program, &args)? + 1)
     }
 
     /// Adds a path, which the program cannot take for a flag.

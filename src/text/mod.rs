@@ -10,6 +10,7 @@ pub use command::Command;
 
 mod command;
 pub(crate) mod command_name;
+pub(crate) mod flags;
 pub(crate) mod printable;
 pub(crate) mod shell;
 

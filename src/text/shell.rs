@@ -30,6 +30,11 @@ pub(crate) fn quote(word: &str) -> Cow<'_, str> {
     Cow::Owned(quoted + "'")
 }
 
+/// Shows how a word from [`quote`] begins once the shell has read it.
+pub(super) fn without_opening_quote(word: &str) -> &str {
+    word.strip_prefix("$'").or_else(|| word.strip_prefix('\'')).unwrap_or(word)
+}
+
 fn is_plain(character: char) -> bool {
     character.is_ascii_alphanumeric() || "_-+=@%:,./".contains(character)
 }

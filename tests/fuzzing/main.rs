@@ -1,5 +1,5 @@
-//! Made-up input for everything that mqctl reads from outside: profiles, logs, and the JSON of
-//! kubectl, helm and brokers.
+//! Made-up input for everything that mqctl reads from outside: profiles, logs, backup manifests,
+//! and the JSON of kubectl, helm and brokers.
 //!
 //! `tests/fuzz INPUTS` builds and runs it. Each reader gets mutations of real texts: of their
 //! bytes, their lines and words, or their JSON values. Nothing may panic, take more than a second,
@@ -17,6 +17,7 @@
 mod journal;
 mod mutate;
 mod readers;
+mod untrusted;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -88,7 +89,7 @@ impl Run {
         #[expect(clippy::cast_precision_loss, reason = "a figure for people")]
         let speed = made as f64 / seconds.max(0.001);
         println!(
-            "{name:<8} {made:>9} inputs in {seconds:>6.1} s on {threads} threads: {speed:>7.0}/s, {percent} % accepted"
+            "{name:<9} {made:>9} inputs in {seconds:>6.1} s on {threads} threads: {speed:>7.0}/s, {percent} % accepted"
         );
         self.report()
     }

@@ -9,7 +9,7 @@ use mqctl::release::state::{BrokerPod, BrokerSet};
 use mqctl::system::process::CommandOutput;
 use mqctl::{chart, helm, profile, rabbitmq};
 
-use crate::journal;
+use crate::{journal, untrusted};
 
 pub(crate) struct Reader {
     pub(crate) name: &'static str,
@@ -23,7 +23,7 @@ pub(crate) struct Reader {
     pub(crate) read: fn(&[u8]) -> bool,
 }
 
-pub(crate) const READERS: [Reader; 4] = [
+pub(crate) const READERS: [Reader; 6] = [
     Reader {
         name: "profile",
         texts: &PROFILES,
@@ -34,6 +34,20 @@ pub(crate) const READERS: [Reader; 4] = [
     Reader { name: "log", texts: &LOGS, words: &LOG_WORDS, share: 10, read: read_log },
     Reader { name: "json", texts: &ANSWERS, words: &ANSWER_WORDS, share: 10, read: read_answer },
     journal::READER,
+    Reader {
+        name: "discovery",
+        texts: &[],
+        words: &untrusted::WORDS,
+        share: 10,
+        read: untrusted::read_workloads,
+    },
+    Reader {
+        name: "manifest",
+        texts: &[],
+        words: &untrusted::WORDS,
+        share: 10,
+        read: untrusted::read_manifest,
+    },
 ];
 
 const PROFILES: [&str; 7] = [

@@ -10,6 +10,7 @@ use super::repository::Backup;
 use crate::commands::doctor::snapshot::duration;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::release::state::backup::BackupId;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, format_number};
 use crate::text::mqctl;
@@ -31,7 +32,7 @@ pub struct ListArgs {
 
 #[derive(Serialize)]
 struct Summary {
-    id: String,
+    id: BackupId,
     namespace: String,
     time: Timestamp,
     version: String,
@@ -105,7 +106,7 @@ fn table(backups: &[Summary], namespace: &str, now: i64) -> Table {
     let mut rows = vec![headings.map(str::to_owned)];
     for backup in backups {
         rows.push([
-            backup.id.clone(),
+            backup.id.to_string(),
             duration(now - backup.time.0),
             format_bytes(backup.bytes),
             format_number(backup.messages),

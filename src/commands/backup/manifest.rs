@@ -1,9 +1,12 @@
 //! `manifest.json`: all that a restore must know besides the archives. It contains no secret.
+//!
+//! Anyone who can write to the repository can forge it, so `Manifest::parse` validates every field
+//! that ends up in a path, a command or a pod.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -12,16 +15,24 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::broker::Function;
 use crate::release::journal::recovery::is_broker_name;
+use crate::release::live::MAX_BROKERS;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::{count, is_dns_name};
+use crate::system::units::{count, is_dns_name, is_name_char, parse_thousandths};
+use crate::text::printable::is_harmless;
 use crate::ui::output::format_bytes;
 
 /// It changes only if an older mqctl would misread a backup.
 pub(super) const FORMAT: u32 = 1;
 
+/// No broker has this many bytes, and no queue this many messages. Below it, no sum overflows.
+const LARGEST_NUMBER: u64 = 1 << 44;
+
+/// The home folder in the pods of `verify`. Erlang runs a file that it finds there.
+pub(super) const SCRATCH_FOLDER: &str = "/tmp";
+
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Manifest {
+pub struct Manifest {
     pub(super) format: u32,
     pub(super) began: Timestamp,
     /// All brokers were stopped together.
@@ -30,7 +41,7 @@ pub(super) struct Manifest {
     pub(super) pull_secrets: Vec<String>,
     /// The id of the user that the brokers run as; `None` if the platform assigns it.
     pub(super) user: Option<u32>,
-    /// CPU and memory of a broker, as in its container.
+    /// CPU and memory of a broker, as in its container. Use `Self::resources()` for a pod.
     pub(super) resources: Value,
     /// Where the brokers mount their volumes.
     pub(super) mount: String,
@@ -94,26 +105,90 @@ impl BrokerCopy {
         self.bytes.saturating_add(self.bytes / 4)
     }
 
-    fn is_valid(&self) -> bool {
-        let mut paths = [&self.folder, &self.flags_file].into_iter().chain(&self.stale_folders);
-        paths.all(|path| path.starts_with('/') && path.len() > 1 && self.contains(Path::new(path)))
-            && is_dns_name(&self.pod)
-            && is_broker_name(&self.node)
+    pub(super) fn invalid_field(&self, mount: &str) -> Option<&'static str> {
+        let is_on_volume = |path: &str| is_plain_path(path) && Path::new(path).starts_with(mount);
+        let is_in_folder =
+            |path: &String| self.contains(Path::new(path)) && path.chars().all(is_harmless);
+
+        first_invalid([
+            ("pod", is_dns_name(&self.pod)),
+            ("node", is_broker_name(&self.node) && is_word(&self.node, "@")),
+            ("version", is_word(&self.version, "+~")),
+            ("folder", is_on_volume(&self.folder)),
+            (
+                "flagsFile",
+                is_on_volume(&self.flags_file) && self.flags_file.ends_with("feature_flags"),
+            ),
+            ("staleFolders", self.stale_folders.iter().all(is_in_folder)),
+            ("bytes", self.bytes < LARGEST_NUMBER),
+            ("sha256", self.sha256.chars().all(|c| c.is_ascii_hexdigit())),
+        ])
     }
+}
+
+/// Whether the text is a single word that can't be taken for a flag.
+fn is_word(text: &str, punctuation: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(|c| is_name_char(c) || punctuation.contains(c))
+}
+
+/// An absolute path below the root, in which neither a shell nor Kubernetes would expand anything.
+/// tar gets it without the leading `/`.
+fn is_plain_path(path: &str) -> bool {
+    let mut parts = Path::new(path).components();
+    parts.next() == Some(Component::RootDir)
+        && parts.clone().next().is_some()
+        && parts.all(|part| part != Component::ParentDir)
+        && !path.trim_start_matches('/').starts_with('-')
+        && path.chars().all(|c| is_name_char(c) || "/@+=".contains(c))
+}
+
+fn first_invalid<const N: usize>(checks: [(&'static str, bool); N]) -> Option<&'static str> {
+    checks.into_iter().find(|(_, is_valid)| !is_valid).map(|(field, _)| field)
 }
 
 impl Manifest {
     /// # Errors
     /// The text is damaged, or comes from a newer mqctl.
-    pub(super) fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self> {
         let manifest: Self = serde_json::from_str(text).context("the file is damaged")?;
         ensure!(manifest.format == FORMAT, "format {} needs a newer mqctl", manifest.format);
 
-        let is_valid = !manifest.copies.is_empty()
-            && manifest.copies.iter().all(BrokerCopy::is_valid)
-            && manifest.pull_secrets.iter().all(|name| is_dns_name(name));
-        ensure!(is_valid, "the file is damaged: a name or a path is invalid");
+        let of_copies = || manifest.copies.iter().find_map(|it| it.invalid_field(&manifest.mount));
+        if let Some(field) = manifest.invalid_field().or_else(of_copies) {
+            bail!("the file is damaged: `{field}` is invalid");
+        }
         Ok(manifest)
+    }
+
+    fn invalid_field(&self) -> Option<&'static str> {
+        let brokers = self.copies.len();
+        let pods: BTreeSet<&String> = self.copies.iter().map(|copy| &copy.pod).collect();
+        let is_scratch_folder = Path::new(&self.mount) == Path::new(SCRATCH_FOLDER);
+
+        first_invalid([
+            ("copies", (1..=MAX_BROKERS as usize).contains(&brokers) && pods.len() == brokers),
+            ("image", is_word(&self.image, "/:@")),
+            ("pullSecrets", self.pull_secrets.iter().all(|name| is_dns_name(name))),
+            ("user", self.user != Some(0)),
+            ("mount", is_plain_path(&self.mount) && !is_scratch_folder),
+            ("username", self.username.chars().all(is_harmless)),
+            ("queues", self.queues.iter().all(|queue| queue.messages < LARGEST_NUMBER)),
+        ])
+    }
+
+    /// The `resources` of a container, without devices or anything else that the file may ask for.
+    pub(super) fn resources(&self) -> Value {
+        let mut resources = json!({});
+        for bound in ["requests", "limits"] {
+            for name in ["cpu", "memory", "ephemeral-storage"] {
+                let amount = self.resources[bound][name].as_str();
+                if let Some(amount) = amount.filter(|it| parse_thousandths(it).is_some()) {
+                    resources[bound][name] = amount.into();
+                }
+            }
+        }
+        resources
     }
 
     pub(super) fn newest(&self) -> &BrokerCopy {
@@ -134,7 +209,7 @@ impl Manifest {
     }
 
     /// `3 brokers · 1.2Gi · 208,557 messages`
-    pub(super) fn summary(&self) -> String {
+    pub fn summary(&self) -> String {
         let brokers = count(self.copies.len(), "broker");
         format!(
             "{brokers} · {} · {}",

@@ -23,7 +23,7 @@ mod archive;
 pub(crate) mod counts;
 pub(crate) mod create;
 mod list;
-mod manifest;
+pub mod manifest;
 pub(crate) mod move_volumes;
 pub(crate) mod offer;
 mod repository;

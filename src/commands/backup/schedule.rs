@@ -8,6 +8,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::profile::Release;
+use crate::profile::backup::Location;
 use crate::release::state::ClusterState;
 use crate::release::state::backup::{BackupJob, SCHEDULE};
 use crate::system::digest;
@@ -146,6 +147,9 @@ fn pod(volumes: &Volumes<'_>) -> Value {
     command.extend(settings.repository.iter().map(|location| format!("--repository={location}")));
     command.extend(settings.keep.map(|keep| format!("--keep={keep}")));
     command.extend(settings.cold.then(|| "--cold".to_owned()));
+    if settings.repository.as_ref().is_some_and(Location::can_run_commands) {
+        command.push("--allow-commands".to_owned());
+    }
 
     let mut security = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
     if !volumes.state.assigns_users {

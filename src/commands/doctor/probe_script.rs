@@ -141,6 +141,7 @@ fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> St
     let interpreter = Interpreter { functions: vec![PRINT_LOG] }.expression();
     let place = shell_words::quote(&names.data_dir);
     let volume = shell_words::quote(&names.volume);
+    let pod = shell_words::quote(pod);
     let peers = peers.join(" ");
     format!(
         "pod={pod}\nplace={place}\nvolume={volume}\npods='{peers}'\nvm={vm}\n\

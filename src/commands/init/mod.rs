@@ -183,7 +183,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
 }
 
 /// Reads what exists at the path of a new profile, and the `.gitignore` beside it.
-pub(super) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<Files<'_>> {
+pub(crate) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<Files<'_>> {
     let existing = existing::compare(draft)?;
     let ignore = git::missing_gitignore_rule(&planner::ignore_file(&draft.profile.path))?;
     Ok(Files { draft, existing, ignore, may_replace })

@@ -8,7 +8,6 @@ use crate::kube::target::Target;
 use crate::release::state::ClusterState;
 use crate::release::state::backup::BackupNote;
 use crate::system::units::count;
-use crate::text::printable::one_line;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output::format_age;
 
@@ -36,12 +35,8 @@ impl LastBackup {
         match self {
             Self::WithMessages { note, age_seconds } => {
                 let messages = count(note.messages, "message");
-                format!(
-                    "{} ago ({messages}, in {})",
-                    format_age(*age_seconds),
-                    one_line(&note.repository)
-                )
-                .into()
+                format!("{} ago ({messages}, in {})", format_age(*age_seconds), note.repository)
+                    .into()
             }
             Self::Definitions(Ok(Some(backup))) => {
                 text![format_age(backup.age_seconds), " ago (definitions, no messages)"]

@@ -53,7 +53,8 @@ pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> 
 }
 
 fn missing_for_schedule(settings: &BackupSettings) -> Option<&'static str> {
-    let is_on_server = matches!(&settings.repository, Some(Location::Restic(place)) if !place.starts_with("local:"));
+    let is_on_server =
+        settings.repository.as_ref().is_some_and(|location| !location.is_on_this_computer());
     if !is_on_server {
         Some("a restic repository on a server, such as `repository: s3:HOST/BUCKET`")
     } else if settings.secret.is_none() {

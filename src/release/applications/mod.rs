@@ -15,6 +15,7 @@ use crate::profile::Release;
 use crate::rabbitmq::traffic::{ClientId, Part, Sample, Traffic, TrafficQuery};
 use crate::rabbitmq::{broker, pod_of};
 use crate::release::live::Live;
+use crate::release::live::MAX_BROKERS;
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
 use crate::text::mqctl;
@@ -153,6 +154,11 @@ fn ask_members(context: &Context, release: &Release, query: &TrafficQuery<'_>) -
     if members.is_empty() {
         return Err(no_answer(context, release, &answers));
     }
+    anyhow::ensure!(
+        members.len() <= MAX_BROKERS as usize,
+        "the brokers report {} members, but mqctl manages at most {MAX_BROKERS}",
+        members.len()
+    );
 
     answers.retain(|pod, answer| answer.is_ok() || members.contains(pod));
     let others: Vec<String> =

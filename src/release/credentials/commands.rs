@@ -1,8 +1,7 @@
 //! Decides whether the `command:` sources of a profile may run.
 //!
 //! A profile may come with a checkout or a pull request. Its commands run only after the user has
-//! seen and approved them on this computer. The approval is a file in the user's state folder,
-//! outside every checkout.
+//! seen and approved them on this computer.
 
 use std::path::{Path, PathBuf};
 
@@ -10,15 +9,11 @@ use anyhow::Result;
 
 use super::source::source_of;
 use crate::context::Context;
-use crate::error::code::ErrorCode;
-use crate::error::{ErrorKind, Failure};
 use crate::profile::{self, Profile, SecretSource};
-use crate::system::atomic_file::{self, Readers};
+use crate::release::approval::{Approval, Request};
+use crate::system::git;
 use crate::system::secret::SecretKind;
-use crate::system::{digest, git};
 use crate::text::{mqctl, printable};
-use crate::ui::output;
-use crate::ui::prompt::{self, Interactivity};
 
 /// The commands of one profile that print a secret.
 struct Commands<'a> {
@@ -29,9 +24,7 @@ struct Commands<'a> {
 /// Whether every command of the profile may run without a prompt.
 pub(crate) fn are_approved(context: &Context, profile: &Profile) -> bool {
     let commands = Commands::new(profile);
-    context.globals.allow_commands
-        || commands.list.is_empty()
-        || commands.approval_file(context).is_some_and(|file| exists(&file))
+    commands.list.is_empty() || commands.approval().is_given(context)
 }
 
 /// Asks the user to approve the commands of the profile, unless they are approved already.
@@ -44,30 +37,27 @@ pub(crate) fn require_approval(context: &Context, profile: &Profile) -> Result<(
     }
 
     let commands = Commands::new(profile);
-    if context.interactivity == Interactivity::NonInteractive {
-        return Err(commands.refusal().into());
-    }
-
-    let listing = commands.listing();
-    output::print_status_verbatim(&format!(
-        "the profile runs a command to get a secret:\n{listing}"
-    ));
-    if !prompt::agrees("Run it now, and later without asking until it changes? [y/N]")? {
-        let text = "the command was not approved";
-        return Err(Failure::before_changes(ErrorKind::Failed, text).into());
-    }
-
-    // Without a state folder mqctl asks again next time.
-    if let Some(file) = commands.approval_file(context) {
-        atomic_file::write(&file, &listing, Readers::OwnerOnly)?;
-    }
-    Ok(())
+    let show = mqctl!["credentials", "show", profile.name];
+    let request = Request {
+        heading: "the profile runs a command to get a secret",
+        listing: commands.listing(),
+        question: "Run it now, and later without asking until it changes? [y/N]",
+        refusal: "the profile runs a command that was not approved on this computer",
+        hint: show.comment("at a terminal, asks for your approval"),
+    };
+    commands.approval().require(context, request)
 }
 
 /// The folder in which the commands of a profile run. In the current folder, a cloned `json.py` or
 /// `Makefile` would decide what an approved command does.
+///
+/// The folder doesn't exist yet while a restore is planned with the profile of a backup.
 pub(super) fn working_folder(profile: &Profile) -> PathBuf {
-    real_path(profile).parent().unwrap_or(Path::new("/")).to_owned()
+    real_path(profile)
+        .parent()
+        .filter(|folder| folder.is_dir())
+        .unwrap_or(Path::new("/"))
+        .to_owned()
 }
 
 /// Follows links, so that a link to an approved profile cannot move its commands to another folder.
@@ -75,11 +65,6 @@ fn real_path(profile: &Profile) -> PathBuf {
     std::fs::canonicalize(&profile.path)
         .or_else(|_| std::path::absolute(&profile.path))
         .unwrap_or_default()
-}
-
-#[expect(clippy::disallowed_methods, reason = "door: looks for an approval")]
-fn exists(approval_file: &Path) -> bool {
-    approval_file.is_file()
 }
 
 impl<'a> Commands<'a> {
@@ -93,16 +78,11 @@ impl<'a> Commands<'a> {
         Self { profile, list }
     }
 
-    /// The file whose existence approves exactly these commands of this profile.
-    fn approval_file(&self, context: &Context) -> Option<PathBuf> {
-        Some(context.state_folder().ok()?.join("mqctl/.approved-commands").join(self.digest()))
-    }
-
-    /// A digest of the profile's path, each word, and the content of each file of the checkout that
+    /// Covers the profile's path, each word, and the content of each file of the checkout that
     /// a word names. Without the content, a pull request could change `./password.sh` and leave the
     /// profile as it is.
     #[expect(clippy::disallowed_methods, reason = "door: reads the scripts that a command names")]
-    fn digest(&self) -> String {
+    fn approval(&self) -> Approval {
         let path = real_path(self.profile);
         let mut pieces = vec![path.as_os_str().as_encoded_bytes().to_vec()];
         for (kind, words) in &self.list {
@@ -115,14 +95,7 @@ impl<'a> Commands<'a> {
                 .filter(|file| file.is_file());
             pieces.extend(scripts.map(|file| std::fs::read(file).unwrap_or_default()));
         }
-
-        // The length of each piece keeps two lists with the same text apart.
-        let mut sized = Vec::new();
-        for piece in pieces {
-            sized.push(piece.len().to_le_bytes().to_vec());
-            sized.push(piece);
-        }
-        digest::sha256_prefix(sized.iter().map(Vec::as_slice), 64)
+        Approval::of(pieces)
     }
 
     /// One line for each command: its place in the profile, its field, and the command as a shell
@@ -143,21 +116,6 @@ impl<'a> Commands<'a> {
             lines.push(format!("  {place}  `credentials.{key}`  {command}"));
         }
         lines.join("\n")
-    }
-
-    fn refusal(&self) -> Failure {
-        let text = format!(
-            "the profile runs a command that was not approved on this computer\n{}",
-            self.listing()
-        );
-        let show = mqctl!["credentials", "show", self.profile.name];
-        let in_pipeline =
-            "in a pipeline that trusts the profile: --allow-commands, or MQCTL_ALLOW_COMMANDS=1";
-
-        Failure::before_changes(ErrorKind::Usage, text)
-            .hint(show.comment("at a terminal, asks for your approval"))
-            .hint(in_pipeline)
-            .code(ErrorCode::Consent)
     }
 }
 

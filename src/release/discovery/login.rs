@@ -13,6 +13,7 @@ use crate::kube::{kubectl, objects};
 use crate::profile::Profile;
 use crate::system::process::CommandSpec;
 use crate::system::secret::{self, Secret, SecretKind, SecretStore};
+use crate::system::units::is_dns_name;
 
 // The variables of the official image and of Bitnami's, then the keys of rabbitmq.conf.
 const USERNAME: [&str; 3] = ["RABBITMQ_DEFAULT_USER", "RABBITMQ_USERNAME", "default_user"];
@@ -168,7 +169,7 @@ fn references(pod: &PodSpec) -> Vec<Reference<'_>> {
                 .extend(either(from.secret_key_ref.as_ref(), from.config_map_key_ref.as_ref()));
         }
     }
-    references.retain(|(_, source)| !source.name().is_empty());
+    references.retain(|(_, source)| is_dns_name(source.name()));
     references
 }
 

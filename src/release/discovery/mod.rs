@@ -16,7 +16,7 @@ use crate::text::{Command, Text, mqctl, text};
 use crate::ui::{output, prompt};
 
 pub(crate) use describe::describe;
-pub(crate) use workloads::{Workload, Workloads};
+pub use workloads::{Workload, Workloads};
 
 mod describe;
 pub(crate) mod login;

@@ -14,10 +14,11 @@ use crate::release::ownership;
 use crate::release::verdict::FailedRead;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
+use crate::system::units::{is_dns_label, is_dns_name};
 
 /// A StatefulSet or a Deployment that runs RabbitMQ.
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
-pub(crate) struct Workload {
+pub struct Workload {
     /// The name of the RabbitmqCluster or the Helm release, or else of the workload itself.
     pub(crate) release: String,
     pub(crate) namespace: String,
@@ -38,17 +39,27 @@ impl Workload {
         set.broker_container()?;
         let metadata = &set.metadata;
 
+        // Kubernetes has validated neither a saved copy nor any annotation, and these names end up
+        // in commands.
+        let namespace = namespace.as_str().filter(|namespace| is_dns_label(namespace))?;
+        if !is_dns_name(&metadata.name) {
+            return None;
+        }
+
         // Before version 3.2, Helm set no annotation. Its label is also on what Argo CD renders, so
         // it gives the name, but proves no Helm release.
-        let of_helm = ownership::release_of(object);
-        let of_old_helm = metadata.label("heritage").and(metadata.label("release"));
+        let of_helm = ownership::release_of(object).filter(|name| is_dns_name(name));
+        let of_old_helm = metadata
+            .label("heritage")
+            .and(metadata.label("release"))
+            .filter(|name| is_dns_name(name));
         let has_operator = metadata.is_owned_by(rabbitmq_cluster::KIND);
         let of_operator = metadata.name.strip_suffix("-server").filter(|_| has_operator);
         let release = of_operator.or(of_helm).or(of_old_helm).unwrap_or(&metadata.name);
 
         Some(Self {
             release: release.to_owned(),
-            namespace: namespace.as_str()?.to_owned(),
+            namespace: namespace.to_owned(),
             has_helm_release: of_helm == Some(release),
             has_operator,
             is_deployment,
@@ -112,7 +123,7 @@ impl FoundJournal {
     }
 }
 
-pub(crate) struct Workloads {
+pub struct Workloads {
     /// Sorted by namespace and name.
     pub(crate) all: Vec<Workload>,
     pub(super) target: Target,
@@ -162,8 +173,8 @@ impl Workloads {
         ]
     }
 
-    /// Parses the replies to [`Self::calls`]. Only the StatefulSets need a permission.
-    pub(crate) fn parse(replies: &[CommandOutput]) -> Result<Vec<Workload>, FailedRead> {
+    /// Parses the replies to `Self::calls`. Only the StatefulSets need a permission.
+    pub fn parse(replies: &[CommandOutput]) -> Result<Vec<Workload>, FailedRead> {
         for (kind, reply) in ["statefulsets", "deployments", "configmaps"].iter().zip(replies) {
             let is_refused = kubectl::kind_of(&reply.stderr) == ErrorKind::PermissionDenied;
             if !kubectl::is_whole_list(reply) && (*kind == "statefulsets" || !is_refused) {

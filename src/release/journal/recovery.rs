@@ -135,7 +135,7 @@ pub(crate) fn is_flag(text: &str) -> bool {
 /// Whether the text is a valid broker name, `rabbit@HOST`. Such a name needs no quotes in a script.
 pub(crate) fn is_broker_name(text: &str) -> bool {
     let consists_of = |part: &str, punctuation: &str| {
-        !part.is_empty()
+        part.starts_with(|c: char| c.is_ascii_alphanumeric())
             && part.chars().all(|c| c.is_ascii_alphanumeric() || punctuation.contains(c))
     };
 

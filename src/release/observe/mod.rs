@@ -3,10 +3,10 @@
 use anyhow::Result;
 use serde::de::DeserializeOwned;
 
-use super::live::{Live, MAX_BROKERS};
+use super::live::Live;
 use super::state::{Existence, VolumeClaim, read_secret, volume_claim};
 use crate::error::code::ErrorCode;
-use crate::error::{ErrorKind, Failure, error_code_of};
+use crate::error::error_code_of;
 use crate::helm;
 use crate::kube::kubectl;
 use crate::kube::objects::{self, rabbitmq_cluster};
@@ -36,7 +36,6 @@ impl Live {
     pub(crate) fn observe(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Self> {
         let desired = query.release;
         let mut live = query.fetch(tools, desired)?;
-        require_plausible_size(&live)?;
 
         // Pods and claims are read by name, and the profile didn't have all the names.
         if live.size() > desired.profile.replicas {
@@ -56,20 +55,6 @@ impl Live {
         live.former_claims = former_claims(tools, &live)?;
         Ok(live)
     }
-}
-
-fn require_plausible_size(live: &Live) -> Result<(), Failure> {
-    let Some(set) = live.stateful_set.as_ref().filter(|set| set.replicas > MAX_BROKERS) else {
-        return Ok(());
-    };
-
-    let target = live.target();
-    let message = format!(
-        "StatefulSet `{}` has {} replicas, but mqctl manages at most {MAX_BROKERS} brokers",
-        target.stateful_set, set.replicas
-    );
-    let show = target.kubectl(&["describe", "statefulset", &target.stateful_set]);
-    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(show))
 }
 
 /// Whether the revision before an interrupted upgrade may have another number of brokers.

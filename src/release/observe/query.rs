@@ -9,7 +9,7 @@ use crate::kube::kubectl::{self, Permission};
 use crate::kube::{objects, operator, permissions};
 use crate::profile::Release;
 use crate::release::journal::{self, StoredJournal};
-use crate::release::live::Live;
+use crate::release::live::{Live, require_plausible_size};
 use crate::release::permissions::{LEASE_PERMISSIONS, OPERATOR_PERMISSIONS};
 use crate::release::readable::{empty_answer, require_whole};
 use crate::release::state::backup::BackupJob;
@@ -178,6 +178,9 @@ impl<'a> StateQuery<'a> {
         let mut seen = BTreeSet::new();
         found.retain(|it| seen.insert([objects::kind(it), objects::name(it)].map(str::to_owned)));
         let mut state = ClusterState::from_objects(&found, &self.release.names)?;
+        if let Some(set) = &state.stateful_set {
+            require_plausible_size(&self.release.target, set.replicas)?;
+        }
 
         if let Some(lease) = &mut state.lease {
             lease.is_expired = lease.has_no_holder();

@@ -1,25 +1,74 @@
 //! What the cluster records about backups.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::profile::backup::Location;
 use crate::system::timestamp::Timestamp;
+use crate::system::units::ParseError;
 use crate::text::{Command, mqctl};
 
 /// The annotation of mqctl's Secret with the digest of the objects of the schedule.
 pub const SCHEDULE: &str = "mqctl/backup-schedule";
 
+/// The time at which a backup began, in UTC, such as `2026-12-26T02-00-00Z`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(try_from = "String")]
+pub struct BackupId(String);
+
+impl BackupId {
+    /// Without the colons that some file systems refuse.
+    const FORMAT: &str = "%Y-%m-%dT%H-%M-%SZ";
+
+    pub(crate) fn at(time: jiff::Timestamp) -> Self {
+        Self(time.strftime(Self::FORMAT).to_string())
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl TryFrom<String> for BackupId {
+    type Error = ParseError;
+
+    fn try_from(text: String) -> Result<Self, ParseError> {
+        // The parser also accepts a sign before the year, and spaces before each number.
+        let is_plain = text.starts_with(|c: char| c.is_ascii_digit())
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+        if is_plain && jiff::civil::DateTime::strptime(Self::FORMAT, &text).is_ok() {
+            return Ok(Self(text));
+        }
+        Err(ParseError("a backup ID such as 2026-12-26T02-00-00Z".to_owned()))
+    }
+}
+
+impl fmt::Display for BackupId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct BackupNote {
-    pub id: String,
-    pub repository: String,
+    pub id: BackupId,
+    /// Anyone in the namespace can change it, so mqctl shows it but never opens it.
+    pub repository: Location,
     pub time: Timestamp,
     pub messages: u64,
 }
 
 impl BackupNote {
+    /// A repository on a server is left out, so that the command uses the profile's. Otherwise,
+    /// pasting it would send the user's credentials to a server that the note has chosen.
     pub(crate) fn restore_command(&self, name: &str) -> Command {
-        mqctl!["backup", "restore", name, self.id, "--repository", self.repository]
+        let restore = mqctl!["backup", "restore", name, self.id];
+        if !self.repository.is_on_this_computer() {
+            return restore;
+        }
+        restore.args(["--repository", &self.repository.to_string()])
     }
 }
 

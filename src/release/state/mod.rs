@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::journal::{Journal, Migration, StoredJournal};
+use super::live::MAX_BROKERS;
 use super::tls_secret::TlsSecret;
 use super::users::UserState;
 use crate::chart::ResourceNames;
@@ -225,7 +226,8 @@ impl ClusterState {
 
     /// The pods that the profile or the StatefulSet requests.
     pub fn expected_pods(&self, names: &ResourceNames) -> Vec<String> {
-        let replicas = self.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
+        let replicas = self.stateful_set.as_ref().map_or(0, |set| set.replicas);
+        let replicas = replicas.min(MAX_BROKERS) as usize;
         let more =
             (names.pods.len()..replicas).map(|ordinal| format!("{}-{ordinal}", names.stateful_set));
         names.pods.iter().cloned().chain(more).collect()

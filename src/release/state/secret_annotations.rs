@@ -8,6 +8,7 @@ use crate::chart::SecretField;
 use crate::kube::annotations::{BINDINGS, BOOTED_TAG, PROFILE, PROTECTED};
 use crate::kube::objects::SecretObject;
 use crate::system::secret::SecretKind;
+use crate::system::units::is_name_char;
 
 /// The annotation of mqctl's Secret with the image tag that the volumes were created for. It
 /// remains after the release is deleted.
@@ -63,8 +64,8 @@ impl SecretAnnotations {
             exists: true,
             uid: Some(secret.metadata.uid.clone()),
             username: username.and_then(|bytes| String::from_utf8(bytes).ok()),
-            tag: annotation(IMAGE_TAG),
-            booted: annotation(BOOTED_TAG),
+            tag: annotation(IMAGE_TAG).filter(|tag| is_tag(tag)),
+            booted: annotation(BOOTED_TAG).filter(|tag| is_tag(tag)),
             keys: secret.data.keys().cloned().collect(),
             rotation: rotated_secret(secret),
             password_copies: list(COPIES_ANNOTATION).unwrap_or_default(),
@@ -74,6 +75,11 @@ impl SecretAnnotations {
             backup_schedule: annotation(backup::SCHEDULE),
         }
     }
+}
+
+/// A recovery appends the tag to the image repository, where a `/` would lead to another image.
+fn is_tag(text: &str) -> bool {
+    text.chars().all(|c| is_name_char(c) || matches!(c, '@' | ':'))
 }
 
 /// If the new password is already the current one, the rotation is over, because the brokers get it

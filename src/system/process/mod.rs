@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,12 +19,15 @@ use super::character_codes;
 use super::secret::SecretStore;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::text::{flags, printable};
 use crate::ui::{output, spinner};
 
+use capture::Capture;
 use stdin::OpenInput;
 pub(crate) use stdin::compress;
 pub use stdin::{Stdin, StdinPart, StdinSource};
 
+mod capture;
 mod pipe;
 pub(crate) mod recording;
 mod stdin;
@@ -39,6 +42,15 @@ const SIGINT: i32 = 2;
 
 /// How soon mqctl notices that a call is given up, or has reached its time limit.
 const WAIT_SLICE: Duration = Duration::from_millis(200);
+
+/// The most calls of one batch that run in parallel. The size of a batch may depend on what a
+/// namespace contains.
+const MOST_AT_ONCE: usize = 16;
+
+/// In bytes. A program in a pod could print without end, but even the largest export of
+/// definitions is smaller than this.
+const LARGEST_OUTPUT_OF_POD: u64 = 256 << 20;
+const LARGEST_ERROR_OUTPUT: u64 = 16 << 20;
 
 /// A program that mqctl starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,6 +128,30 @@ impl CommandSpec {
     pub fn with_timeout(mut self, limit: Duration) -> Self {
         self.limit = limit;
         self
+    }
+
+    /// # Errors
+    /// The program would read a name among the arguments as a flag.
+    fn require_known_flags(&self) -> Result<(), Failure> {
+        // A command that prints a secret is the user's own, even if it runs kubectl.
+        if matches!(self.program, Program::Named(_)) {
+            return Ok(());
+        }
+        let args: Vec<&str> = self.args.iter().map(String::as_str).collect();
+        let Some(position) = flags::first_unknown(self.program.name(), &args) else {
+            return Ok(());
+        };
+
+        let message = format!(
+            "`{:.100}` is not a valid name: `{}` would read it as a flag",
+            printable::one_line(args[position]),
+            self.name()
+        );
+        Err(Failure::new(ErrorKind::Mismatch, message))
+    }
+
+    fn largest_output(&self) -> u64 {
+        if self.subcommand.as_deref() == Some("exec") { LARGEST_OUTPUT_OF_POD } else { u64::MAX }
     }
 
     /// The command line. If the command runs something in a pod, the line alone does not tell what
@@ -250,7 +286,8 @@ impl CommandRunner {
         self.answer(call, &mut || self.run_child(call, secrets, &AtomicBool::new(false)))
     }
 
-    /// Runs several calls in parallel. The results are in the order of the calls.
+    /// Runs several calls in parallel, up to a fixed number at a time. The results are in the order
+    /// of the calls.
     pub fn run_all(
         &self,
         calls: &[CommandSpec],
@@ -273,14 +310,23 @@ impl CommandRunner {
             calls.iter().map(|_| OnceLock::new()).collect();
         let given_up: Vec<AtomicBool> = calls.iter().map(|_| AtomicBool::new(false)).collect();
 
+        let next = AtomicUsize::new(0);
+        let run_remaining = || {
+            loop {
+                let index = next.fetch_add(1, Ordering::SeqCst);
+                let Some(call) = calls.get(index) else { break };
+                let mut run = || self.run_child(call, secrets, &given_up[index]);
+                replies[index].get_or_init(|| self.answer(call, &mut run));
+            }
+        };
+
         std::thread::scope(|scope| {
             // Nothing is sent: the channel closes when the last call has ended.
             let (running, all_ended) = mpsc::channel::<()>();
-            for ((call, reply), is_given_up) in calls.iter().zip(&replies).zip(&given_up) {
+            for _ in 0..calls.len().min(MOST_AT_ONCE) {
                 let running = running.clone();
                 scope.spawn(move || {
-                    let mut run = || self.run_child(call, secrets, is_given_up);
-                    reply.get_or_init(|| self.answer(call, &mut run));
+                    run_remaining();
                     drop(running);
                 });
             }
@@ -311,8 +357,11 @@ impl CommandRunner {
         let begun = Instant::now();
         let was_interrupted = self.interrupted.load(Ordering::SeqCst);
         let (expression, open_input) = self.expression(call, secrets)?;
+        let (stdout, stdout_pipe) = Capture::new(call.largest_output())?;
+        let (stderr, stderr_pipe) = Capture::new(LARGEST_ERROR_OUTPUT)?;
         let child = expression
-            .stdout_capture()
+            .stdout_file(stdout_pipe)
+            .stderr_file(stderr_pipe)
             .start()
             .map_err(|error| not_started(&call.program, &error.to_string()))?;
         // The expression has a copy of the input pipe, on which the writer would block forever.
@@ -338,16 +387,20 @@ impl CommandRunner {
 
         while is_awaited(begun.elapsed()) && child.wait_timeout(WAIT_SLICE)?.is_none() {}
 
-        let reply = if child.wait_timeout(Duration::ZERO)?.is_some() {
-            let output = child.into_output()?;
-            if output.status.signal() == Some(SIGINT) {
+        let patience = || call.limit.saturating_sub(begun.elapsed()).max(WAIT_SLICE);
+        let reply = if let Some(status) =
+            child.wait_timeout(Duration::ZERO)?.map(|output| output.status)
+            && let Some(stdout) = stdout.finish(patience())
+            && let Some(stderr) = stderr.finish(patience())
+        {
+            if status.signal() == Some(SIGINT) {
                 self.interrupted.store(true, Ordering::SeqCst);
             }
             CommandOutput {
-                code: output.status.code(),
-                stdout: into_text(output.stdout),
+                code: status.code(),
+                stdout: into_text(stdout),
                 // An error message of the API server may repeat a secret that was sent to it.
-                stderr: secrets.redact(&character_codes::as_text(&into_text(output.stderr))),
+                stderr: secrets.redact(&character_codes::as_text(&into_text(stderr))),
                 timed_out: false,
             }
         } else {
@@ -390,6 +443,7 @@ impl CommandRunner {
 
     /// Runs a call with mqctl's own input and output, and without a time limit.
     pub(crate) fn run_call_attached(&self, call: &CommandSpec) -> Result<ExitCode> {
+        call.require_known_flags()?;
         if self.verbosity > 0 {
             output::print_trace(&format!("+ {call}"));
         }
@@ -426,6 +480,7 @@ impl CommandRunner {
     /// and no environment variable with a secret of the profile.
     fn without_input(&self, call: &CommandSpec) -> Result<Expression> {
         anyhow::ensure!(!self.is_replaying(), "a bundle cannot answer `{call}`");
+        call.require_known_flags()?;
         let (args, kubeconfig) = self.with_pinned_kubeconfig(call);
 
         let program = call.program.name();
@@ -445,7 +500,7 @@ impl CommandRunner {
         }
 
         let expression = self.without_secret_variables(expression);
-        Ok(expression.env("LC_ALL", "C").stderr_capture().unchecked())
+        Ok(expression.env("LC_ALL", "C").unchecked())
     }
 }
 

@@ -49,6 +49,7 @@ impl CommandRunner {
             .without_input(call)?
             .stdin_file(reader)
             .stdout_null()
+            .stderr_capture()
             .start()
             .map_err(|error| not_started(&call.program, &error.to_string()))?;
 

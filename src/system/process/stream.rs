@@ -61,6 +61,7 @@ impl CommandRunner {
         }
 
         let (expression, _open_input) = self.expression(call, &SecretStore::default())?;
+        let expression = expression.stderr_capture();
         let child =
             &expression.reader().map_err(|error| not_started(&call.program, &error.to_string()))?;
 

@@ -55,3 +55,20 @@ fn starts_no_process_without_its_secret() {
     let Err(error) = tools().run(&call, &SecretStore::default()) else { panic!("it ran") };
     assert!(error.to_string().contains("the password was never generated"), "{error}");
 }
+
+#[test]
+fn ends_a_program_in_a_pod_that_prints_without_end() {
+    let call = CommandSpec::new(Program::Named("yes".into()), ["y".repeat(1000)]);
+    let call = CommandSpec { subcommand: Some("exec".into()), ..call };
+
+    let reply = CommandRunner::default().run(&call, &SecretStore::default()).unwrap();
+    assert!(!reply.success() && !reply.timed_out);
+    assert_eq!(reply.stdout.len() as u64, LARGEST_OUTPUT_OF_POD);
+}
+
+#[test]
+fn starts_no_program_that_would_read_a_name_as_a_flag() {
+    let call = CommandSpec::new(Program::Kubectl, ["logs", "--server=https://example.test"]);
+    let error = CommandRunner::default().run(&call, &SecretStore::default()).err().unwrap();
+    assert!(error.to_string().contains("would read it as a flag"), "{error}");
+}

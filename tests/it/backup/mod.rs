@@ -8,7 +8,7 @@ use crate::harness::world::{PROFILE, World};
 use crate::plan::overview;
 
 const SETTINGS: &str = "backup: {repository: ../backups}\n";
-const ID: &str = "2026-01-01T02-00-00Z";
+pub const ID: &str = "2026-01-01T02-00-00Z";
 const CREATE: [&str; 4] = ["backup", "create", "prodmq", "--yes"];
 const RESTORE: [&str; 6] = ["backup", "restore", "prodmq", "--yes", "--confirm", "prodmq"];
 
@@ -31,7 +31,7 @@ fn answer_with_data(world: &World, bytes: u64) {
     world.answer("kubectl * exec *mqctl_backup:count*", &json!({"queues": [queue]}));
 }
 
-fn running(bytes: u64) -> World {
+pub fn running(bytes: u64) -> World {
     let world = World::installed();
     world.profile("prodmq", &format!("{PROFILE}{SETTINGS}"));
     answer_with_data(&world, bytes);
@@ -39,7 +39,7 @@ fn running(bytes: u64) -> World {
 }
 
 /// A manifest with this change, and with empty archives.
-fn with_manifest(pointer: &str, value: Value) -> World {
+pub fn with_manifest(pointer: &str, value: Value) -> World {
     let copies = ["prodmq-0", "prodmq-1", "prodmq-2"].map(|pod| data(pod, 1 << 20));
     let mut manifest = json!({
         "format": 1, "began": "2026-01-01T02:00:00Z", "isCold": false, "image": "rabbitmq",
@@ -188,16 +188,7 @@ fn a_move_of_volumes_shows_the_change_of_the_profile() {
     ");
 }
 
-#[test]
-fn a_profile_from_a_backup_reads_no_secret_unasked() {
-    let profile = format!("{PROFILE}credentials: {{password: {{env: HOME}}}}\n");
-    let world = with_manifest("/profile", json!(profile));
-    std::fs::remove_dir_all(world.path("work/profiles")).unwrap();
-    let run = world.run(&[&RESTORE[..], &["--repository=backups"]].concat()).assert_exit(64);
-    assert!(run.changes().is_empty() && run.stderr.contains("read the new profile"), "{run}");
-}
-
-fn backup_note() -> Value {
+pub fn backup_note() -> Value {
     json!({"id": ID, "repository": "/backups", "time": "2020-01-01T02:00:00Z", "messages": 7})
 }
 

@@ -19,9 +19,10 @@ pub fn with_flux(world: World, spec: &Value, annotations: &Value) -> World {
         });
     });
     let metadata = json!({"name": "apps", "namespace": "flux-system", "annotations": annotations});
+    let status = json!({"inventory": {"entries": [{"id": "rabbitmq_prodmq_apps_StatefulSet"}]}});
     world.object(
         KUSTOMIZATION,
-        &json!({"kind": "Kustomization", "metadata": metadata, "spec": spec}),
+        &json!({"kind": "Kustomization", "metadata": metadata, "spec": spec, "status": status}),
     );
     world.respond("kubectl * patch kustomizations*", 0, "", "");
     world

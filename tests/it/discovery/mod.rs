@@ -47,7 +47,7 @@ pub fn after_a_shutdown() -> World {
     without_mqctl(recover::deadlock())
 }
 
-fn add_workload(world: &World, namespace: &str, name: &str, container: &Value) {
+pub fn add_workload(world: &World, namespace: &str, name: &str, container: &Value) {
     let set = json!({
         "kind": "StatefulSet", "metadata": {"name": name, "namespace": namespace},
         "spec": {"replicas": 1, "template": {"spec": {"containers": [container]}}},

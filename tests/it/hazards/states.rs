@@ -154,7 +154,11 @@ pub(super) fn flux() -> Hazard {
             });
         });
         let metadata = json!({"name": "apps", "namespace": "flux-system"});
-        let kustomization = json!({"kind": "Kustomization", "metadata": metadata, "spec": {}});
+        let entries = json!([{"id": "rabbitmq_prodmq_apps_StatefulSet"}]);
+        let kustomization = json!({
+            "kind": "Kustomization", "metadata": metadata, "spec": {},
+            "status": {"inventory": {"entries": entries}},
+        });
         world.object("kustomizations.kustomize.toolkit.fluxcd.io.apps", &kustomization);
     };
     undone_unless(cause, |call| call.line().contains(r#""suspend":true"#))

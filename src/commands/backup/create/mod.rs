@@ -155,6 +155,7 @@ fn plan(
         ..describe_release(&volumes)
     };
     repository.require_room(manifest.bytes())?;
+    require_restorable(&manifest)?;
 
     let backup = Backup { repository, entry: Entry::new(target, now), manifest };
     let verify = mqctl!["backup", "verify", profile.name].args(args.place.flag());
@@ -174,6 +175,20 @@ fn plan(
         require_permissions_for(plan.ops(), state, target)?;
     }
     Ok(Plan { next_steps, timeout: context.timeout_or(profile.timeouts.boot), ..plan })
+}
+
+/// The brokers have chosen the names and paths, which a restore would refuse after all the work.
+fn require_restorable(manifest: &Manifest) -> Result<(), Failure> {
+    for copy in &manifest.copies {
+        if let Some(field) = copy.invalid_field(&manifest.mount) {
+            let message = format!(
+                "`{}` reports an invalid `{field}`; mqctl copies only data below {}",
+                copy.pod, manifest.mount
+            );
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message));
+        }
+    }
+    Ok(())
 }
 
 /// Asks each broker for its data.

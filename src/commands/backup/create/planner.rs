@@ -223,7 +223,7 @@ fn delete_earlier(backup: &Arc<Backup>, earlier: Vec<Entry>, keep: Option<u32>) 
         return None;
     }
 
-    let ids: Vec<String> = entries.iter().map(|entry| entry.id.clone()).collect();
+    let ids: Vec<String> = entries.iter().map(|entry| entry.id.to_string()).collect();
     let backups = count(ids.len(), "old or incomplete backup");
     let step = Step::changes("delete earlier backups", "")
         .effects(vec![format!("deletes {backups}: {}", named(&ids))])

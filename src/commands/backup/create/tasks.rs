@@ -198,7 +198,7 @@ impl Task for WriteManifest {
 
         let json = serde_json::to_vec_pretty(&manifest)?;
         repository.put(entry, MANIFEST, &mut |file| Ok(file.write_all(&json)?))?;
-        let note = repository.select(&run.plan.target, Some(&entry.id))?.note();
+        let note = repository.select(&run.plan.target, Some(entry.id.as_str()))?.note();
 
         let release = &run.plan.target.release;
         run.record(release, &|journal| journal.last_backup = Some(note.clone()))?;

@@ -18,7 +18,8 @@ pub(super) fn list(root: &Path, release: &str) -> Result<Vec<(String, String)>> 
     let mut files = Vec::new();
     for namespace in children(root)? {
         for backup in children(&namespace.join(release))? {
-            for file in children(&backup)? {
+            // Opening a pipe would block forever.
+            for file in children(&backup)?.into_iter().filter(|file| file.is_file()) {
                 let key = file.strip_prefix(root)?.display().to_string();
                 files.push((key, file.display().to_string()));
             }

@@ -14,11 +14,12 @@ use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::backup::Location;
+use crate::release::approval::{Approval, Request};
 use crate::release::state::ClusterState;
-use crate::release::state::backup::BackupNote;
+use crate::release::state::backup::{BackupId, BackupNote};
 use crate::system::process::CommandRunner;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::named;
+use crate::system::units::{is_dns_label, named};
 use crate::text::printable::one_line;
 use restic::Restic;
 
@@ -31,8 +32,6 @@ const VERIFIED: &str = "verified-";
 /// The name of this file ends with the uid of mqctl's Secret. Releases in two clusters may have the
 /// same name and namespace, and must not delete each other's backups.
 const ORIGIN: &str = "origin-";
-/// An id is a time in UTC, without the colons that some file systems refuse.
-const ID_FORMAT: &str = "%Y-%m-%dT%H-%M-%SZ";
 /// Bytes. A manifest has about 200 for each queue.
 const LARGEST_MANIFEST: u64 = 64 << 20;
 
@@ -45,7 +44,7 @@ pub(super) struct Repository {
 /// The files of one backup, which may be incomplete.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
-    pub(super) id: String,
+    pub(super) id: BackupId,
     pub(super) namespace: String,
     release: String,
     /// By their names. The value is the path in a folder, or the id of restic's snapshot.
@@ -63,7 +62,7 @@ pub(super) struct Backup {
 impl Entry {
     pub(super) fn new(target: &Target, now: jiff::Timestamp) -> Self {
         Self {
-            id: now.strftime(ID_FORMAT).to_string(),
+            id: BackupId::at(now),
             namespace: target.namespace.clone(),
             release: target.release.clone(),
             files: BTreeMap::new(),
@@ -85,8 +84,9 @@ impl Entry {
     }
 
     pub(super) fn verified(&self) -> Option<Timestamp> {
-        let times = self.files.keys().filter_map(|name| name.strip_prefix(VERIFIED)?.parse().ok());
-        times.max().map(Timestamp)
+        let times =
+            self.files.keys().filter_map(|name| name.strip_prefix(VERIFIED)?.parse::<u32>().ok());
+        times.max().map(|seconds| Timestamp(seconds.into()))
     }
 }
 
@@ -105,10 +105,15 @@ impl Repository {
     }
 
     /// # Errors
-    /// restic or its password is missing.
+    /// restic or its password is missing, or the repository lacks the user's approval.
     pub(super) fn restic(context: &Context, repository: String) -> Result<Self> {
+        let location = Location::Restic(repository);
+        if location.can_run_commands() {
+            require_approval(context, &location)?;
+        }
+
         restic::require_usable(context)?;
-        Ok(Self { location: Location::Restic(repository), tools: context.tools.clone() })
+        Ok(Self { location, tools: context.tools.clone() })
     }
 
     /// The backups of the releases with this name in all namespaces, the newest first.
@@ -122,9 +127,10 @@ impl Repository {
         for (key, handle) in files {
             if let [namespace, own, id, name] = key.split('/').collect::<Vec<_>>()[..]
                 && own == release
-                && jiff::civil::DateTime::strptime(ID_FORMAT, id).is_ok()
+                && is_dns_label(namespace)
+                && let Ok(id) = BackupId::try_from(id.to_owned())
             {
-                let backup = backups.entry((id.to_owned(), namespace.to_owned())).or_default();
+                let backup = backups.entry((id, namespace.to_owned())).or_default();
                 backup.insert(name.to_owned(), handle);
             }
         }
@@ -142,7 +148,7 @@ impl Repository {
 
         let mut candidates: Vec<&Entry> = all
             .iter()
-            .filter(|entry| id.map_or(entry.is_complete(), |id| id == entry.id))
+            .filter(|entry| id.map_or(entry.is_complete(), |id| id == entry.id.as_str()))
             .collect();
         if candidates.iter().any(|entry| entry.namespace == target.namespace) {
             candidates.retain(|entry| entry.namespace == target.namespace);
@@ -240,6 +246,18 @@ impl Repository {
     }
 }
 
+/// This applies to `--repository` too, because the user may have pasted it.
+fn require_approval(context: &Context, location: &Location) -> Result<()> {
+    let request = Request {
+        heading: "restic starts rclone or ssh for this repository, which can run any command",
+        listing: format!("  {location}"),
+        question: "Use it now, and later without asking? [y/N]",
+        refusal: "the backup repository can run a command, and was not approved on this computer",
+        hint: "run the same command at a terminal to approve it".into(),
+    };
+    Approval::of(["repository".to_owned(), location.to_string()]).require(context, request)
+}
+
 impl fmt::Display for Repository {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.location.fmt(formatter)
@@ -250,7 +268,7 @@ impl Backup {
     pub(super) fn note(&self) -> BackupNote {
         BackupNote {
             id: self.entry.id.clone(),
-            repository: self.repository.to_string(),
+            repository: self.repository.location.clone(),
             time: self.manifest.began,
             messages: self.manifest.messages(),
         }

@@ -1,5 +1,7 @@
 //! Refuses a restore that cannot work. `rendered` is the output of `helm template` for the profile.
 
+use std::path::Path;
+
 use anyhow::Result;
 use semver::Version;
 
@@ -13,8 +15,8 @@ use crate::rabbitmq::versions::Series;
 use crate::release::state::ClusterState;
 use crate::system::units::{count, named};
 use crate::system::yaml;
-use crate::text::Text;
 use crate::text::printable::one_line;
+use crate::text::{Text, mqctl};
 use crate::ui::output::format_bytes;
 use crate::ui::prompt;
 
@@ -78,6 +80,7 @@ pub(super) fn require_own(
     release: &Release,
     state: &ClusterState,
     backup: &Backup,
+    flags: &[&str],
 ) -> Result<(), Failure> {
     let entry = &backup.entry;
     if !state.has_existing_data() || entry.is_from(&release.target, state) {
@@ -88,7 +91,7 @@ pub(super) fn require_own(
         "the newest backup comes from another installation, in namespace `{}`",
         entry.namespace
     );
-    let restore = backup.note().restore_command(&release.profile.name);
+    let restore = mqctl!["backup", "restore", release.profile.name, entry.id].args(flags);
     Err(refusal(&message).hint(restore.comment("replaces the data with it anyway")))
 }
 
@@ -100,9 +103,12 @@ fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Res
     let parts: Vec<&str> = node.splitn(5, '.').collect();
     let is_builtin = profile.chart == ChartRef::Builtin && !profile.uses_operator();
 
+    // The rest of the volume is the broker's home folder, in which Erlang looks for code to run.
+    let is_in_data_folder =
+        |copy: &BrokerCopy| Path::new(&copy.folder).starts_with(&names.data_dir);
     let has_same_chart = names.pods == backup.manifest.pods()
         && names.volume == backup.manifest.mount
-        && backup.manifest.newest().folder.starts_with(&names.data_dir)
+        && backup.manifest.copies.iter().all(is_in_data_folder)
         && parts.get(1).is_none_or(|service| *service == names.headless_service())
         && (is_builtin || backup.manifest.claim_annotations.is_empty() || profile.uses_operator());
     if !has_same_chart {

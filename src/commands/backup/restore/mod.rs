@@ -1,48 +1,45 @@
 //! `mqctl backup restore NAME [BACKUP]`
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use clap::Args;
-use serde_json::Value;
 
 use super::RepositoryArgs;
 use super::archive::CheckArchives;
 use super::repository::Backup;
 use crate::chart::lookup::LookupPolicy;
-use crate::commands::init::take_over::restore as recorded_profile;
 use crate::commands::rebuild;
 use crate::context::Context;
 use crate::engine::lost_messages::LostMessages;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
-use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::objects::stateful_set::StatefulSet;
-use crate::profile::{Release, edit};
+use crate::profile::Release;
 use crate::rabbitmq::inventory;
 use crate::release::journal::{self, Rebuild, RestoreStage};
-use crate::release::live::Live;
 use crate::release::render::render_chart;
 use crate::release::state::ClusterState;
 use crate::release::{credentials, quota};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::yaml;
-use crate::text::mqctl;
 use crate::ui::output::{self, format_bytes};
 use planner::Restore;
+use saved_profile::SavedProfile;
 
 mod checks;
 mod planner;
+mod saved_profile;
 
 /// Install the release with the data of a backup
 ///
 /// Checks the backup, fills new volumes, and starts the newest copy first. Then mqctl checks the
 /// health, and counts the messages of each queue. If the profile does not exist, it is restored too.
 ///
-/// An existing release is deleted with its volumes, which needs its name: typed, or as --confirm.
+/// An existing release is deleted with its volumes. That needs the release name, typed or as
+/// --confirm, and so does installing the profile of a backup.
 /// The same command finishes an interrupted restore. Exit code 3 means that messages are missing.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -63,32 +60,17 @@ pub struct RestoreArgs {
 
 pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
-    if args.place.without_profile(context).is_some() {
-        let plan = plan_profile(args, context)?;
-        if context.globals.dry_run {
-            return context.run_plan(&plan, &mut SecretStore::default());
-        }
-        let exit_code = context.run_secondary_plan(&plan, &mut SecretStore::default())?;
-        if exit_code != ExitCode::Success {
-            return Ok(exit_code);
-        }
-
-        // A profile from a backup can name commands and local files. The user must check it first.
-        if let Some(warning) = plan.warnings.first() {
-            let failure = Failure::new(ErrorKind::Usage, warning.to_string());
-            return Err(failure
-                .hint("read the new profile, then run the same command again")
-                .into());
-        }
-    }
-
-    let release = &context.load_with_policy(args.place.name.as_deref(), LookupPolicy::Always)?;
+    let saved_profile = SavedProfile::fetch(args, context)?;
+    let release = &match &saved_profile {
+        Some(saved) => saved.load(context)?,
+        None => context.load_with_policy(args.place.name.as_deref(), LookupPolicy::Always)?,
+    };
     let mut state = rebuild::fetch_release(context, release)?;
 
     let interrupted = state.journal.restore().cloned();
-    let id = args.backup.as_ref().or(interrupted.as_ref().map(|note| &note.backup.id));
+    let id = args.backup.as_deref().or(interrupted.as_ref().map(|note| note.backup.id.as_str()));
     let repository = args.place.open(context, release)?;
-    let backup = &Arc::new(repository.select(&release.target, id.map(String::as_str))?);
+    let backup = &Arc::new(repository.select(&release.target, id)?);
 
     let local = credentials::local(context, &release.profile)?;
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
@@ -102,7 +84,14 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         && progress.stage != RestoreStage::Filling
         && state.stateful_set.is_some()
     {
-        return resume(context, &restore, &state, progress, &mut credentials.secrets);
+        let mut plan = match progress.stage {
+            RestoreStage::Filled => restore.resume(&state, progress),
+            _ => Plan::new("backup restore", release, &state, Vec::new()),
+        };
+        if let Some(saved) = &saved_profile {
+            saved.add_to(&mut plan)?;
+        }
+        return resume(context, &restore, plan, &mut credentials.secrets);
     }
 
     // mqctl runs all checks before it changes the cluster.
@@ -111,7 +100,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     checks::require_fitting(release, backup, &rendered.stdout)?;
     quota::require_room_to_replace(&context.tools, release, &state.claims)?;
     if id.is_none() {
-        checks::require_own(release, &state, backup)?;
+        checks::require_own(release, &state, backup, &args.place.flag())?;
     }
     let has_agreed = args.start_links || same.is_some_and(|note| note.starts_links);
     let links = checks::starting_links(context, release, backup, &rendered.stdout, has_agreed)?;
@@ -136,7 +125,10 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     prepared.plan.warnings.extend(links);
     let objects = with_stateful_sets(&yaml::parse_documents(&rendered.stdout));
     let new_set = StatefulSet::find(&objects, &release.names.stateful_set)?.unwrap_or_default();
-    let plan = restore.plan(prepared.plan, &old, &new_set.spec, &note)?;
+    let mut plan = restore.plan(prepared.plan, &old, &new_set.spec, &note)?;
+    if let Some(saved) = &saved_profile {
+        saved.add_to(&mut plan)?;
+    }
 
     match context
         .run_secondary_plan(&check_archives(release, backup), &mut SecretStore::default())?
@@ -151,14 +143,12 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
 fn resume(
     context: &Context,
     restore: &Restore<'_>,
-    state: &Live,
-    progress: &journal::Restore,
+    mut plan: Plan,
     secrets: &mut SecretStore,
 ) -> Result<ExitCode> {
     let mut outcome = ExitCode::Success;
-    if progress.stage == RestoreStage::Filled {
-        let timeout = context.timeout_or(restore.release.profile.timeouts.boot);
-        let plan = Plan { timeout, ..restore.resume(state, progress) };
+    if !plan.steps.is_empty() {
+        plan.timeout = context.timeout_or(restore.release.profile.timeouts.boot);
         if context.globals.dry_run {
             return context.run_plan(&plan, secrets);
         }
@@ -179,38 +169,6 @@ fn resume(
 
 pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
     Ok(planner::abandon(release, &rebuild::fetch_release(context, release)?))
-}
-
-/// The plan that writes the profile of the backup, for the namespace and the context of this run.
-fn plan_profile(args: &RestoreArgs, context: &Context) -> Result<Plan> {
-    let release = args.place.load(context)?;
-    let name = release.name();
-    let backup =
-        args.place.open(context, &release)?.select(&release.target, args.backup.as_deref())?;
-    if backup.manifest.profile.is_empty() {
-        let message = format!("no profile `{name}` exists, and the backup contains none");
-        let init = mqctl!["init", name].comment("write one with the chart of the release");
-        return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(init).into());
-    }
-
-    let mut text = backup.manifest.profile;
-    let fields = yaml::parse_lenient(&text).unwrap_or_default();
-    let namespace = context.globals.namespace.as_ref().unwrap_or(&backup.entry.namespace);
-    // The file of `definitions` is not here, and the volumes have its content.
-    for (key, value) in [
-        ("release", name.into()),
-        ("namespace", namespace.as_str().into()),
-        ("context", release.target.context_name().into()),
-        ("definitions", Value::Null),
-    ] {
-        if !fields[key].is_null() && fields[key] != value {
-            text = edit::with_field(&text, &[key], value)
-                .context("the profile in the backup is damaged")?;
-        }
-    }
-
-    let path = PathBuf::from(format!("profiles/{name}.yaml"));
-    recorded_profile::plan_file(context, text, &path)
 }
 
 fn count_existing(

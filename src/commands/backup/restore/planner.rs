@@ -112,6 +112,12 @@ impl Restore<'_> {
     fn warnings(&self) -> Vec<Text> {
         let mut warnings =
             vec!["messages that were consumed since the backup are delivered again; expired ones are gone".into()];
+        let origin = &self.backup.entry.namespace;
+        let namespace = &self.release.target.namespace;
+        if origin != namespace {
+            let risk = format!("anyone with access to `{namespace}` can then read its messages");
+            warnings.push(format!("the backup comes from namespace `{origin}`; {risk}").into());
+        }
         if self.sets_password {
             let user = &self.backup.manifest.username;
             warnings.push(text![

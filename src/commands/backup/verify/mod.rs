@@ -7,12 +7,13 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::archive::{Mount, Unpack};
+use super::manifest::Manifest;
 use super::repository::Backup;
 use super::{RepositoryArgs, counts};
 use crate::context::Context;
 use crate::engine::{Condition, LocalChange, Plan, Step};
 use crate::error::exit_code::ExitCode;
-use crate::kube::kubectl;
+use crate::kube::{kubectl, objects};
 use crate::profile::Release;
 use crate::release::state::ClusterState;
 use crate::system::secret::{SecretKind, SecretStore};
@@ -20,6 +21,7 @@ use crate::text::{mqctl, text};
 use crate::ui::output;
 use tasks::{BootCopies, MarkVerified};
 
+mod image;
 mod scratch;
 mod tasks;
 
@@ -28,6 +30,7 @@ mod tasks;
 /// The copy has a new Erlang cookie, no DNS, no plugin and no port for clients. So it can neither
 /// join the live cluster nor take messages from it. mqctl deletes the namespace afterwards.
 ///
+/// If the backup names another image than the release has, mqctl asks for the release name.
 /// Exit code 3 means that messages are missing.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -56,10 +59,11 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
     let repository = args.place.open(context, &live)?;
     let backup = Arc::new(repository.select(&live.target, args.backup.as_deref())?);
     let pull_secrets = fetch_pull_secrets(context, &live, &backup)?;
+    let is_familiar = image::is_familiar(context, &live, &backup.manifest)?;
     let plan = Plan {
         summary: format!("verify {}: {}", backup.entry.id, backup.manifest.summary()),
         next_steps: vec![format!("backup {} boots, and has its messages.", backup.entry.id).into()],
-        ..plan_of(steps(&release, &backup, pull_secrets))
+        ..plan_of(steps(&release, &backup, pull_secrets, is_familiar))
     };
 
     let exit_code = context.run_plan(&plan, &mut SecretStore::default())?;
@@ -104,20 +108,16 @@ fn fetch_pull_secrets(context: &Context, live: &Release, backup: &Backup) -> Res
     Ok(secrets)
 }
 
-fn steps(release: &Release, backup: &Arc<Backup>, pull_secrets: Vec<Value>) -> Vec<Step> {
+fn steps(
+    release: &Release,
+    backup: &Arc<Backup>,
+    pull_secrets: Vec<Value>,
+    is_familiar: bool,
+) -> Vec<Step> {
     let target = &release.target;
     let pods = backup.manifest.pods();
 
-    let detail = "with a pod and a volume for each broker; the live cluster is not touched";
-    let mut steps = vec![
-        Step::changes(format!("create namespace {}", target.namespace), detail)
-            .run(scratch::delete(target))
-            .run(scratch::create_namespace(target))
-            .repeat(scratch::create_pods(release, &backup.manifest, pull_secrets))
-            .action(LocalChange::Generate(SecretKind::ErlangCookie))
-            .done(format!("namespace {} created", target.namespace)),
-    ];
-
+    let mut steps = vec![create_namespace(release, &backup.manifest, pull_secrets, is_familiar)];
     for (ordinal, pod) in pods.iter().enumerate() {
         let mount = Mount { pod: pod.clone(), container: target.container.clone() };
         let unpack = Unpack { backup: Arc::clone(backup), ordinal, mount };
@@ -132,6 +132,40 @@ fn steps(release: &Release, backup: &Arc<Backup>, pull_secrets: Vec<Value>) -> V
     steps.push(counts::compare(backup).action(MarkVerified(Arc::clone(backup))));
     steps.push(delete_namespace(release));
     steps
+}
+
+fn create_namespace(
+    release: &Release,
+    manifest: &Manifest,
+    pull_secrets: Vec<Value>,
+    is_familiar: bool,
+) -> Step {
+    let target = &release.target;
+    let Manifest { image, mount, .. } = manifest;
+
+    let mut effects = vec![format!("runs image {image}, with the backup's files in {mount}")];
+    if !pull_secrets.is_empty() {
+        let names: Vec<&str> = pull_secrets.iter().map(objects::name).collect();
+        effects.push(format!("copies the image pull Secrets {}", names.join(", ")));
+    }
+
+    let detail = "with a pod and a volume for each broker; the live cluster is not touched";
+    let mut step = Step::changes(format!("create namespace {}", target.namespace), detail)
+        .effects(effects)
+        .run(scratch::delete(target))
+        .run(scratch::create_namespace(target))
+        .repeat(scratch::create_pods(release, manifest, pull_secrets))
+        .action(LocalChange::Generate(SecretKind::ErlangCookie))
+        .done(format!("namespace {} created", target.namespace));
+
+    if !is_familiar {
+        step.needs_release_name = Some("this runs code that the backup has chosen");
+        step.warnings.push(
+            "the release doesn't use this image and path; go on only if you trust the backup"
+                .into(),
+        );
+    }
+    step
 }
 
 fn delete_namespace(release: &Release) -> Step {

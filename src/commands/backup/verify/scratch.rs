@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::commands::backup::manifest::{BrokerCopy, Manifest};
+use crate::commands::backup::manifest::{BrokerCopy, Manifest, SCRATCH_FOLDER};
 use crate::commands::backup::volumes::LONGEST_COPY;
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
@@ -51,7 +51,12 @@ pub(super) fn create_pods(release: &Release, manifest: &Manifest, pull_secrets: 
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": {"name": "isolate"},
-        "spec": {"podSelector": {}, "ingress": [{"from": among_copies}], "egress": [{"to": among_copies}]},
+        "spec": {
+            "podSelector": {},
+            "policyTypes": ["Ingress", "Egress"],
+            "ingress": [{"from": among_copies}],
+            "egress": [{"to": among_copies}],
+        },
     }));
     for copy in &manifest.copies {
         objects.extend([claim(release, copy), pod(release, manifest, copy)]);
@@ -91,7 +96,7 @@ fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
         seconds: LONGEST_COPY,
     }
     .manifest();
-    helper_pod::add_volume(&mut pod, "/tmp", &json!({"name": "scratch", "emptyDir": {}}));
+    helper_pod::add_volume(&mut pod, SCRATCH_FOLDER, &json!({"name": "scratch", "emptyDir": {}}));
 
     // With the cluster's DNS, the old node names would lead to the live brokers.
     let spec = &mut pod["spec"];
@@ -101,7 +106,7 @@ fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
         manifest.pull_secrets.iter().map(|name| json!({"name": name})).collect();
 
     let variables = [
-        ("HOME", "/tmp"),
+        ("HOME", SCRATCH_FOLDER),
         ("ERL_INETRC", "/tmp/erl_inetrc"),
         ("RABBITMQ_NODENAME", &copy.node),
         ("RABBITMQ_USE_LONGNAME", &copy.node.contains('.').to_string()),
@@ -110,6 +115,6 @@ fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
     ];
     let container = &mut spec["containers"][0];
     container["env"] = json!(variables.map(|(name, value)| json!({"name": name, "value": value})));
-    container["resources"] = manifest.resources.clone();
+    container["resources"] = manifest.resources();
     pod
 }

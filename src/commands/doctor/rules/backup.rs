@@ -1,10 +1,10 @@
 //! The rule for backups that are missing.
 
+use crate::commands::backup::offer;
 use crate::commands::doctor::finding::{Finding, with_remark};
 use crate::commands::doctor::snapshot::{Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::release::state::backup::BackupJob;
-use crate::text::mqctl;
 
 /// Seconds by which the clocks of two computers may differ.
 const CLOCK_SKEW: i64 = 30;
@@ -30,9 +30,8 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
         return Some(finding.evidence(evidence).fix(with_remark(logs, "shows why")));
     }
 
-    let mut create = mqctl!["backup", "create", profile.name];
-    if profile.backup.repository.is_none() {
-        create = create.args(["--repository", &last?.repository]);
+    if profile.backup.repository.is_none() && last.is_none() {
+        return None;
     }
     let is_expected =
         profile.backup.repository.is_some() || cluster.secret_annotations.backup_schedule.is_some();
@@ -45,6 +44,7 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
     } else {
         return None;
     };
-    let finding = Finding::warning(ErrorCode::Backup, title).evidence(evidence).fix(create);
+    let finding =
+        Finding::warning(ErrorCode::Backup, title).evidence(evidence).fix(offer::create(profile));
     Some(finding.risk("each broker stops while its volume is copied"))
 }

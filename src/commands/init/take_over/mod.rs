@@ -31,6 +31,7 @@ use to_profile::{Chart, ImportedProfile};
 
 mod comparison;
 pub(crate) mod helm_release;
+pub(crate) mod local_inputs;
 pub mod planner;
 pub mod pod_secrets;
 pub(super) mod refusals;

@@ -3,12 +3,12 @@
 //! The record is text from outside. It cannot name another target, and its sources of secrets are
 //! neither read nor run here.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::locate_chart;
 use super::refusals::refusal;
+use super::{local_inputs, locate_chart};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{ChartLocation, ChartRequest};
 use crate::commands::deploy::planner::about;
@@ -22,14 +22,12 @@ use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
 use crate::profile::draft::ProfileDraft;
-use crate::profile::{self, Profile, edit, record};
+use crate::profile::{self, edit, record};
 use crate::release::credentials;
 use crate::release::live::Live;
 use crate::release::observe::StateQuery;
-use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
-use crate::text::{Text, printable};
 use crate::ui::prompt::Interactivity;
 
 pub(super) fn fetch_record(context: &Context, target: &Target) -> Result<Option<String>> {
@@ -58,7 +56,11 @@ pub(super) fn run(
         let remove = target.kubectl(&["annotate", "secret", &secret, &format!("{PROFILE}-")]);
         return Err(refusal(message).hint(remove.comment("then the same command again")).into());
     };
-    let draft = parse(context, text, path)?;
+    let destination = format!("{}/{}", target.namespace, target.release);
+    let own_fields = args.chart.as_ref().map(|_| "chart.ref");
+    local_inputs::require_approval(context, &text, &destination, own_fields.as_slice())?;
+
+    let draft = parse(context, text, path, LookupPolicy::IfNeeded)?;
     let profile = &draft.profile;
     let release = context.release(profile.clone())?;
     let mut state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
@@ -79,30 +81,13 @@ pub(super) fn run(
     let next_command = if state.release.is_present() { "status" } else { "install" };
     let plan = Plan {
         summary: about(profile),
-        warnings: local_inputs(profile),
+        warnings: local_inputs::command_warnings(profile),
         no_change_message: format!("nothing to write: {} is up to date", path.display()).into(),
         next_steps: vec![written_line(profile, next_command)],
         lease: None,
         ..Plan::new("init", &release, &state, steps)
     };
     context.run_plan(&plan, &mut secrets)
-}
-
-/// The plan that writes the profile of a backup.
-pub(crate) fn plan_file(context: &Context, text: String, path: &Path) -> Result<Plan> {
-    let draft = parse(context, text, path)?;
-    let release = context.release(draft.profile.clone())?;
-    let files = read_files(&draft, false)?;
-
-    let detail = "from the backup".to_owned();
-    let mut steps = Vec::from_iter(write_profile(&files)?.map(|step| Step { detail, ..step }));
-    steps.extend(write_rule(&files));
-    Ok(Plan {
-        summary: about(&draft.profile),
-        warnings: local_inputs(&draft.profile),
-        lease: None,
-        ..Plan::new("backup restore", &release, &ClusterState::default(), steps)
-    })
 }
 
 /// Makes the profile name the release on which it was found. The file and the kube context may have
@@ -134,20 +119,20 @@ fn with_target(
     edit::with_field(&text, key, locate_chart(chart.clone(), path).reference.into())
 }
 
-fn parse(context: &Context, text: String, path: &Path) -> Result<ProfileDraft> {
-    let helm = ChartLookup {
-        tools: &context.tools,
-        interactivity: Interactivity::NonInteractive,
-        policy: LookupPolicy::IfNeeded,
-    };
+/// Parses a profile whose file isn't written yet.
+pub(crate) fn parse(
+    context: &Context,
+    text: String,
+    path: &Path,
+    policy: LookupPolicy,
+) -> Result<ProfileDraft> {
+    let helm =
+        ChartLookup { tools: &context.tools, interactivity: Interactivity::NonInteractive, policy };
 
-    // The folder `profiles` may not exist yet, and then no path leads through it.
     let lookup = |request: &ChartRequest| {
         let mut request = request.clone();
-        if let ChartLocation::Local(chart) = &mut request.location
-            && let Ok(rest) = chart.strip_prefix("profiles/..")
-        {
-            *chart = Path::new(".").join(rest);
+        if let ChartLocation::Local(chart) = &mut request.location {
+            *chart = bypass_profiles_folder(chart);
         }
         helm.metadata(&request)
     };
@@ -159,15 +144,7 @@ fn parse(context: &Context, text: String, path: &Path) -> Result<ProfileDraft> {
     Ok(ProfileDraft { profile, text })
 }
 
-/// Names what later commands would read on this computer and send to the cluster.
-fn local_inputs(profile: &Profile) -> Vec<Text> {
-    let sources = [&profile.credentials.password, &profile.credentials.erlang_cookie];
-    let mut inputs: Vec<String> = sources.into_iter().flatten().map(ToString::to_string).collect();
-    inputs.extend(profile.definitions.iter().map(|file| file.display().to_string()));
-
-    let warning = |input: &String| {
-        let input = printable::one_line(input);
-        format!("the profile comes from the cluster and uses {input}: check that first").into()
-    };
-    inputs.iter().map(warning).collect()
+/// The folder `profiles` may not exist yet, and then no path leads through it.
+pub(crate) fn bypass_profiles_folder(chart: &Path) -> PathBuf {
+    chart.strip_prefix("profiles/..").map_or(chart.to_owned(), |rest| Path::new(".").join(rest))
 }

@@ -69,7 +69,8 @@ impl<'a> Remains<'a> {
         files.extend(context.known.get().map(|known| known.file.clone()));
         files.push(profile.path.clone());
 
-        let last_backup = state.journal.last_backup.as_ref().map(|last| last.repository.clone());
+        let last_backup =
+            state.journal.last_backup.as_ref().map(|last| last.repository.to_string());
         Ok(Self {
             release,
             objects,

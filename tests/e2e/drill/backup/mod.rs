@@ -2,6 +2,7 @@
 
 mod changes;
 mod failures;
+mod forged;
 mod isolation;
 mod object_store;
 mod volumes;
@@ -47,6 +48,7 @@ pub(crate) fn tests() -> Vec<Test> {
         test("the page, with full node names", builtin(KHEPRI, 1).with_full_names(), page).long(),
         builtin(KHEPRI, 1).test("streams advertise the full name", advertised_host).long(),
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
+        test("a forged backup", builtin(KHEPRI, 1), forged::profile_and_manifest).long(),
         test("kills", builtin(KHEPRI, 1), failures::kills).long(),
         test("verify is isolated", builtin(KHEPRI, 3), isolation::traps).long(),
         test("schedule and S3", builtin(KHEPRI, 1), object_store::schedule_and_second_cluster)

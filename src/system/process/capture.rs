@@ -1,0 +1,30 @@
+//! Collects the output of a child process up to a limit.
+
+use std::io::{self, PipeWriter, Read as _};
+use std::sync::mpsc::{self, Receiver};
+use std::time::Duration;
+
+/// One output of a child process. At the limit the pipe is closed, which ends the process.
+pub(super) struct Capture(Receiver<Vec<u8>>);
+
+impl Capture {
+    /// Also returns the end of the pipe for the child process.
+    pub(super) fn new(limit: u64) -> io::Result<(Self, PipeWriter)> {
+        let (reader, writer) = io::pipe()?;
+        let (sender, receiver) = mpsc::channel();
+
+        std::thread::spawn(move || {
+            let mut bytes = Vec::new();
+            if reader.take(limit).read_to_end(&mut bytes).is_ok() {
+                sender.send(bytes).ok();
+            }
+        });
+        Ok((Self(receiver), writer))
+    }
+
+    /// Returns `None` if the pipe is still open after `patience`. A process that the child process
+    /// has started may hold it.
+    pub(super) fn finish(self, patience: Duration) -> Option<Vec<u8>> {
+        self.0.recv_timeout(patience).ok()
+    }
+}

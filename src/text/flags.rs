@@ -1,0 +1,132 @@
+//! The flags that mqctl passes to other programs, or prints in their commands.
+//!
+//! Quoting keeps a name from the cluster away from the shell, but kubectl still reads
+//! `--server=URL` as a flag. Names are validated where they're read. In case one slips through,
+//! mqctl neither runs nor prints a flag that isn't listed here. So a new flag must be added below.
+
+struct Flags {
+    /// `--flag`
+    switches: &'static str,
+    /// `--flag VALUE`
+    before_value: &'static str,
+    /// `--flag=VALUE`. An attacker needs only one word for this form, so never list a flag that
+    /// names a file, a server or a namespace.
+    joined: &'static str,
+}
+
+const KUBECTL: Flags = Flags {
+    switches: "--all-namespaces --client --follow --force --force-conflicts --ignore-errors \
+               --ignore-not-found --list --namespaced --overwrite --prefix --previous \
+               --server-side --show-labels --show-managed-fields --stdin --timestamps --tty",
+    before_value: "--address --cert --container --context --field-manager --field-selector \
+                   --filename --for --from-file --grace-period --key --kubeconfig \
+                   --max-unavailable --namespace --output --patch --patch-file --raw --replicas \
+                   --resource --role --selector --serviceaccount --sort-by --tail --timeout \
+                   --type --verb",
+    joined: "--cascade --chunk-size --dry-run --for --force-conflicts --from-file --name \
+             --output --patch --port --replicas --selector --since --since-time --tail \
+             --timeout --type --validate --verbs --wait",
+};
+
+const HELM: Flags = Flags {
+    switches: "--all --all-namespaces --deployed --dry-run --failed --include-crds --install \
+               --is-upgrade --no-hooks --pending --short --superseded --uninstalled \
+               --uninstalling --untar --versions",
+    before_value: "--api-versions --filter --history-max --kube-context --kube-version \
+                   --kubeconfig --namespace --output --revision --show-only --timeout --values \
+                   --version",
+    joined: "--dry-run --server-side",
+};
+
+const RESTIC: Flags = Flags {
+    switches: "--json --no-lock --prune --quiet --stdin",
+    before_value: "--repo",
+    joined: "--host --retry-lock --stdin-filename --tag",
+};
+
+/// `rabbitmqctl` and its siblings, where `kubectl exec` starts them.
+const RABBITMQ: Flags = Flags { switches: "-q", before_value: "", joined: "--vhost" };
+
+/// Returns the position of the first argument that the program would take for a flag, although
+/// mqctl doesn't use that flag. Programs that get no names from outside aren't checked.
+pub(crate) fn first_unknown(program: &str, args: &[&str]) -> Option<usize> {
+    let flags = match program {
+        "kubectl" => KUBECTL,
+        "helm" => HELM,
+        "restic" => RESTIC,
+        _ => return None,
+    };
+    flags.first_unknown(args, 0)
+}
+
+impl Flags {
+    fn first_unknown(&self, args: &[&str], start: usize) -> Option<usize> {
+        let lists = |list: &str, flag: &str| list.split(' ').any(|known| known == flag);
+
+        let mut words = args.iter().copied().enumerate().skip(start);
+        while let Some((position, word)) = words.next() {
+            if word == "--" {
+                return first_unknown_in_pod(args, position + 1);
+            }
+            if !word.starts_with('-') || lists(self.switches, word) {
+                continue;
+            }
+
+            if lists(self.before_value, word) {
+                // The value may look like a flag, as in `--tail -1`.
+                words.next();
+            } else if !word.split_once('=').is_some_and(|(flag, _)| lists(self.joined, flag)) {
+                return Some(position);
+            }
+        }
+        None
+    }
+}
+
+/// Checks the command of a `kubectl exec`, which begins at `start`.
+fn first_unknown_in_pod(args: &[&str], start: usize) -> Option<usize> {
+    let program = match args[start..] {
+        ["timeout", "-k", _, _, ..] => start + 4,
+        _ => start,
+    };
+    if !args.get(program)?.starts_with("rabbitmq") {
+        return None;
+    }
+    RABBITMQ.first_unknown(args, program + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unknown(line: &str) -> Option<&str> {
+        let words: Vec<&str> = line.split(' ').collect();
+        first_unknown(words[0], &words[1..]).map(|position| words[position + 1])
+    }
+
+    #[test]
+    fn finds_names_that_would_be_read_as_flags() {
+        for (line, flag) in [
+            ("kubectl exec --filename=http://x --container c -- true", "--filename=http://x"),
+            ("kubectl delete pod q-0 --all", "--all"),
+            ("kubectl logs -shttps://x", "-shttps://x"),
+            ("helm status --post-renderer=sh", "--post-renderer=sh"),
+            ("restic --repo r dump --password-command=sh", "--password-command=sh"),
+            ("kubectl exec q-0 -- timeout -k 2 60 rabbitmq-queues grow -n@x all", "-n@x"),
+        ] {
+            assert_eq!(unknown(line), Some(flag));
+        }
+    }
+
+    #[test]
+    fn accepts_values_and_the_flags_of_programs_in_a_pod() {
+        for line in [
+            "kubectl --context -eu logs q-0 --tail -1 --since=5s",
+            "kubectl apply --filename -",
+            "kubectl exec q-0 -- sh -c true",
+            "kubectl exec q-0 --",
+        ] {
+            assert_eq!(unknown(line), None, "{line}");
+        }
+    }
+}
