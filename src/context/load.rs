@@ -11,7 +11,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::target::Target;
 use crate::profile::{self, LoadError, Namesake, Profile, Release, SearchPath, secret_variables};
-use crate::system::process::{Program, StdinPart};
+use crate::system::process::{self, Program, StdinPart};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::ui::output;
@@ -41,7 +41,7 @@ impl Context {
             if self.globals.yes { Interactivity::NonInteractive } else { self.interactivity };
         let lookup = ChartLookup { tools: &self.tools, interactivity, policy };
         // Reading the profile may start Helm, which must not inherit the secrets.
-        self.tools.remove_from_env(secret_variables::in_file(path));
+        process::remove_from_env(secret_variables::in_file(path));
         let profile =
             profile::load_with(path, &|wanted| lookup.metadata(wanted)).map_err(invalid_profile)?;
         self.load_parsed(profile)
@@ -49,7 +49,7 @@ impl Context {
 
     /// Makes this the profile of the command, whether or not its file exists.
     pub(crate) fn load_parsed(&self, mut profile: Profile) -> Result<Release> {
-        self.tools.remove_from_env(secret_variables::in_credentials(&profile.credentials));
+        process::remove_from_env(secret_variables::in_credentials(&profile.credentials));
 
         let mut target = self.target(&profile)?;
         if profile.chart_family() == chart::CUSTOM {

@@ -9,6 +9,7 @@ use crate::context::operation::OperationKind;
 use crate::helm::manifest_diff::ObjectChange;
 use crate::kube::gitops::GitSync;
 use crate::kube::op::Op;
+use crate::kube::owner::Owners;
 use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::release::state::{ClusterState, PodState};
@@ -24,6 +25,7 @@ pub use notes::{Overview, PlanNotes};
 pub(crate) use step::{Action, StepId, Task};
 pub use step::{Condition, Impact, Step};
 
+mod chart_review;
 mod comparison;
 mod consent;
 pub(crate) mod create_secret;
@@ -40,6 +42,7 @@ pub(crate) mod lost_messages;
 mod notes;
 pub(crate) mod operator;
 pub(crate) mod outdated;
+mod ownership;
 mod page;
 pub(crate) mod report;
 mod run;
@@ -62,6 +65,8 @@ pub struct Plan {
     pub sync_warning: Option<Text>,
     /// The programs that would undo the steps unless they are suspended.
     pub(crate) controllers: Controllers,
+    /// Who has created the objects that the steps may overwrite or delete, as far as that is known.
+    pub(crate) owners: Owners,
     /// Explanations, drift and lint warnings, which are printed below the steps.
     pub notes: PlanNotes,
     /// The objects of the release that the plan creates, changes or removes.
@@ -114,6 +119,7 @@ impl Plan {
             steps,
             sync_warning: None,
             controllers,
+            owners: state.owners.clone(),
             warnings: Vec::new(),
             notes: PlanNotes::default(),
             changes: Vec::new(),

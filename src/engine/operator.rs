@@ -290,8 +290,12 @@ pub(crate) fn install(
     timeout: Duration,
 ) -> Plan {
     let target = &release.target;
+    let checksum = format!("{}{}", operator::CHECKSUM_PREFIX, operator::checksum(objects));
     let steps = vec![
         Step::changes("kubectl apply", manifest)
+            .effects(vec![format!(
+                "to accept only these objects, append {checksum} to the manifest"
+            )])
             .notes(objects.iter().map(describe_added))
             .run(operator::install(target, objects))
             .done("operator installed"),

@@ -198,6 +198,9 @@ impl Plan {
         if !step.hooks.is_empty() {
             json["hooks"] = json!(step.hooks);
         }
+        if !step.privileges.is_empty() {
+            json["privileges"] = json!(step.privileges);
+        }
         if let Some(diff) = &step.diff {
             json["diff"] = json!(diff.to_string());
         }

@@ -10,7 +10,7 @@ use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, Finding};
-use super::{Impact, Plan, dead_letters, guard, hooks, outdated, run};
+use super::{Impact, Plan, chart_review, dead_letters, guard, outdated, ownership, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
@@ -37,7 +37,7 @@ impl Context {
         secrets: &mut SecretStore,
         plan_again: Option<&dyn Fn() -> Result<Plan>>,
     ) -> Result<ExitCode> {
-        let plan = &self.complete(plan, secrets)?;
+        let plan = &self.check_plan(plan, secrets)?;
         lease::warn_of_unfinished(self, plan);
         if self.globals.dry_run || plan.steps.is_empty() {
             self.print_plan(plan);
@@ -54,7 +54,7 @@ impl Context {
         if consent == Consent::Prompted
             && let Some(plan_again) = plan_again
         {
-            let completed = || self.complete(&plan_again()?, secrets);
+            let completed = || self.check_plan(&plan_again()?, secrets);
             outdated::require_same_effects(self, plan, &completed)?;
         }
 
@@ -78,7 +78,7 @@ impl Context {
             return Ok(ExitCode::Success);
         }
 
-        let plan = &self.complete(plan, secrets)?;
+        let plan = &self.check_plan(plan, secrets)?;
         if plan.impact() > Impact::Additive {
             self.announce(plan);
         }
@@ -160,18 +160,15 @@ impl Context {
     ///
     /// # Errors
     /// A guard refuses the plan.
-    pub(crate) fn check_plan(&self, plan: &Plan) -> Result<Plan> {
+    pub(crate) fn check_plan(&self, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
         // The planner may have added steps since it created the plan.
-        let mut plan = plan.clone();
+        let mut plan = ownership::protect_others(self, plan)?;
         plan.suspend_controllers();
 
         guard::check_all(self, &mut plan)?;
         dead_letters::add_warning(self, &mut plan)?;
+        chart_review::add_to(self, &mut plan, secrets)?;
         Ok(plan)
-    }
-
-    fn complete(&self, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
-        hooks::add_to(self, &self.check_plan(plan)?, secrets)
     }
 
     /// Whether the user can confirm a plan: at a terminal, or by a flag.
@@ -189,6 +186,8 @@ impl Context {
     ) -> Result<ExecutionReport> {
         self.stop_if_interrupted()?;
         run::require_writable(plan)?;
+        // Plans that only gather evidence or clean up haven't been through `check_plan`.
+        let plan = &ownership::protect_others(self, plan)?;
         if let Some(known) = self.known.get()
             && let Err(error) = known.remember()
         {

@@ -15,6 +15,7 @@ use super::journal;
 use super::local::LocalChange;
 use crate::chart::ResourceNames;
 use crate::helm::hooks::Hook;
+use crate::helm::privileges::Privilege;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::release::journal::Journal;
@@ -42,6 +43,11 @@ pub struct Step {
     pub(crate) losses: Vec<Loss>,
     /// The Helm hooks that the step runs.
     pub hooks: Vec<Hook>,
+    /// What the objects and hooks of the step may do beyond running brokers in their namespace.
+    pub privileges: Vec<Privilege>,
+    /// The step deploys the built-in chart with its usual image and without `values`. That has
+    /// neither hooks nor privileges, so the engine saves the time to render it.
+    pub(crate) has_default_chart: bool,
     /// The differences that are printed below all steps, also in a pipeline.
     pub diff: Option<Page>,
     /// Why `--yes` isn't enough although the step deletes nothing, such as "this runs code from the
@@ -65,6 +71,8 @@ impl Step {
             guards: Vec::new(),
             losses: Vec::new(),
             hooks: Vec::new(),
+            privileges: Vec::new(),
+            has_default_chart: false,
             diff: None,
             needs_release_name: None,
         }
@@ -150,7 +158,8 @@ impl Step {
     /// The lines that every form of the plan shows, because the consent must cover them.
     pub(crate) fn consent_lines(&self) -> impl Iterator<Item = String> {
         let hooks = self.hooks.iter().map(|hook| format!("runs Helm hook {hook}"));
-        self.effects.iter().cloned().chain(hooks)
+        let privileges = self.privileges.iter().map(|privilege| format!("review: {privilege}"));
+        self.effects.iter().cloned().chain(hooks).chain(privileges)
     }
 
     /// The word for the impact. A read-only step that waits is shown as `waits`.

@@ -57,14 +57,20 @@ impl Operation {
     pub(crate) fn hooks(self, objects: &[Value]) -> Vec<Hook> {
         let mut hooks = Vec::new();
         for object in objects {
-            let listed = objects::annotation(object, ANNOTATION).unwrap_or_default().to_lowercase();
-            let mut events = vec![format!("pre-{self}"), format!("post-{self}")];
-            events.retain(|event| listed.split(',').any(|name| name.trim() == event));
+            let events = self.events_of(object);
             if !events.is_empty() {
                 hooks.push(Hook { object: object_name(object), events, images: images(object) });
             }
         }
         hooks
+    }
+
+    /// The events of this operation at which Helm runs the object as a hook.
+    pub(crate) fn events_of(self, object: &Value) -> Vec<String> {
+        let listed = objects::annotation(object, ANNOTATION).unwrap_or_default().to_lowercase();
+        let mut events = vec![format!("pre-{self}"), format!("post-{self}")];
+        events.retain(|event| listed.split(',').any(|name| name.trim() == event));
+        events
     }
 }
 
@@ -89,6 +95,8 @@ pub(crate) struct RevisionHooks {
     pub(crate) objects: Vec<Value>,
     /// Kind and name of the hooks whose last run has failed or has not ended.
     pub(crate) unfinished: Vec<String>,
+    /// The objects that aren't hooks.
+    pub(crate) manifest: String,
 }
 
 impl RevisionHooks {
@@ -101,12 +109,14 @@ impl RevisionHooks {
         let mut objects = Vec::new();
         let mut unfinished = Vec::new();
         for hook in release["hooks"].as_array().into_iter().flatten() {
-            let mut documents =
-                yaml::parse_documents(hook["manifest"].as_str().unwrap_or_default());
-            if documents.is_empty() {
-                // Helm accepts YAML that mqctl does not, such as duplicate keys. That must not hide
-                // a hook.
+            let manifest = hook["manifest"].as_str().unwrap_or_default();
+            let mut documents = yaml::parse_documents(manifest);
+            if documents.is_empty() || !yaml::is_unambiguous(manifest) {
+                // Helm accepts YAML that mqctl does not. That must not hide a hook.
                 documents.push(unreadable(hook));
+            }
+            for document in &mut documents {
+                use_recorded_events(hook, document);
             }
 
             if matches!(hook["last_run"]["phase"].as_str(), Some("Running" | "Failed")) {
@@ -115,17 +125,32 @@ impl RevisionHooks {
             objects.extend(documents);
         }
 
-        Some(Self { revision: release["version"].as_u64(), objects, unfinished })
+        let manifest = release["manifest"].as_str().unwrap_or_default().to_owned();
+        Some(Self { revision: release["version"].as_u64(), objects, unfinished, manifest })
     }
+}
+
+/// Helm runs a hook at the events in its record. In a forged record, the annotation may differ.
+fn use_recorded_events(hook: &Value, document: &mut Value) {
+    let Some(events) = recorded_events(hook) else { return };
+    match document.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
+        Some(annotations) => {
+            annotations.insert(ANNOTATION.to_owned(), events.into());
+        }
+        None => *document = unreadable(hook),
+    }
+}
+
+fn recorded_events(hook: &Value) -> Option<String> {
+    let events: Vec<&str> = hook["events"].as_array()?.iter().filter_map(Value::as_str).collect();
+    Some(events.join(","))
 }
 
 /// Returns an object with the facts that Helm itself reports about the hook.
 fn unreadable(hook: &Value) -> Value {
-    let events: Vec<&str> =
-        hook["events"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     json!({
         "kind": hook["kind"],
-        "metadata": {"name": hook["name"], "annotations": {ANNOTATION: events.join(",")}},
+        "metadata": {"name": hook["name"], "annotations": {ANNOTATION: recorded_events(hook)}},
         "image": "unknown",
     })
 }

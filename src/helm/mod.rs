@@ -24,6 +24,7 @@ use crate::text::{Command, text};
 
 pub mod hooks;
 pub mod manifest_diff;
+pub mod privileges;
 pub mod record;
 pub mod record_secrets;
 pub mod removed_apis;
@@ -37,6 +38,9 @@ const CLIENT_SIDE: &str = "--server-side=false";
 
 /// The text with which the charts of Bitnami report that they did not find the existing passwords.
 const PASSWORDS: &str = "PASSWORDS ERROR";
+
+/// The text with which Helm refuses to import an existing object.
+const OWNERSHIP: &str = "invalid ownership metadata";
 
 /// The chart arguments of a helm command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -293,7 +297,7 @@ pub fn lacks_server_lookup(reply: &CommandOutput) -> bool {
 
 /// Returns whether helm refused to import existing objects that do not belong to the release.
 pub fn is_about_ownership(error: &anyhow::Error) -> bool {
-    format!("{error:#}").contains("invalid ownership metadata")
+    format!("{error:#}").contains(OWNERSHIP)
 }
 
 /// Returns the manifest in the output of `dry_run`.
@@ -314,6 +318,16 @@ fn parse_release(reply: &CommandOutput) -> Option<Value> {
     // Helm 4 warns on stderr; Helm 3.8 to 3.12 may print notes before the JSON.
     let start = reply.stdout.find('{')?;
     serde_json::from_str(&reply.stdout[start..]).ok()
+}
+
+/// The error for a failed dry run, if mqctl can describe it without quoting the chart.
+pub(crate) fn failure_without_chart_text(reply: &CommandOutput) -> Option<Failure> {
+    if reply.timed_out || lacks_server_lookup(reply) || reply.stderr.contains(PASSWORDS) {
+        return Some(rendering_failure(reply));
+    }
+
+    let message = format!("an object of the chart exists already, with {OWNERSHIP}");
+    reply.stderr.contains(OWNERSHIP).then(|| Failure::before_changes(ErrorKind::Mismatch, message))
 }
 
 fn rendering_failure(reply: &CommandOutput) -> Failure {
@@ -383,6 +397,28 @@ pub fn template(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) ->
     args.extend(chart.args());
     args.extend(["--values", "-"]);
     call(target, &args).with_stdin(values)
+}
+
+/// Replaces the secrets in the values of a command with their names. A chart can encode a secret in
+/// ways that no mask recognizes, so mqctl prints only text that was rendered from these values.
+pub fn with_placeholders(render: &CommandSpec) -> CommandSpec {
+    let without_secret = |part: &StdinPart| match part {
+        StdinPart::JsonWithReferences(json) => StdinPart::Text(json.clone()),
+        StdinPart::JsonSecret(name) => StdinPart::Text(format!("\"({name})\"")),
+        other => other.clone(),
+    };
+    render.clone().with_stdin(render.stdin.0.iter().map(without_secret).collect())
+}
+
+/// Turns the command of `dry_run` into one that prints the manifest without asking the cluster.
+pub fn as_template(mut dry_run: CommandSpec) -> CommandSpec {
+    if let Some(flag) = dry_run.args.iter().position(|arg| arg.starts_with("--dry-run")) {
+        // `--output json` follows it.
+        dry_run.args.drain(flag..flag + 3);
+    }
+    dry_run.args.splice(..2, ["template".to_owned()]);
+    dry_run.args.push("--no-hooks".to_owned());
+    CommandSpec { subcommand: Some("template".to_owned()), ..dry_run }
 }
 
 /// Changes the command of `template` so that the chart renders for `OpenShift`. Charts then set no

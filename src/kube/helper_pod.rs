@@ -215,5 +215,5 @@ fn value_or(value: &Value, otherwise: Value) -> Value {
 #[expect(clippy::disallowed_methods, reason = "helper pods run no broker of the release")]
 pub(crate) fn delete(target: &Target, helpers: &[impl AsRef<str>]) -> Op {
     let pods: Vec<_> = helpers.iter().map(|helper| Kind::Pod.named(helper.as_ref())).collect();
-    kubectl::delete_any(target, &pods)
+    kubectl::delete_any(target, &pods).affecting(target, &pods)
 }

@@ -190,9 +190,11 @@ pub(crate) fn replace(target: &Target, manifest: &Value) -> CommandSpec {
 
 /// Creates or updates mqctl's own objects with server-side apply. The manifest may contain secrets,
 /// so it is passed on standard input. The command also overwrites fields that `create` or another
-/// program has set.
-pub fn apply(target: &Target, kind: Kind, manifest: Vec<StdinPart>) -> Op {
-    Op::on_objects(apply_as("mqctl", target, manifest), &["create", "patch"], &[kind])
+/// program has set, so `objects` must name everything in the manifest.
+pub fn apply(target: &Target, objects: &[ObjectName], manifest: Vec<StdinPart>) -> Op {
+    let kinds: Vec<Kind> = objects.iter().map(|object| object.kind).collect();
+    Op::on_objects(apply_as("mqctl", target, manifest), &["create", "patch"], &kinds)
+        .affecting(target, objects)
 }
 
 /// Creates the namespace of the release. That needs a permission in the whole cluster, which mqctl
@@ -247,6 +249,7 @@ pub fn dry_run_replace(target: &Target, objects: &str) -> CommandSpec {
 /// Replaces all ports of a Service. Ports that stay keep their node ports.
 pub fn set_ports(target: &Target, service: &str, ports: &Value) -> Op {
     patch_service(target, service, &json!({"spec": {"ports": ports}}))
+        .affecting(target, &[Kind::Service.named(service)])
 }
 
 pub(super) fn patch_service(target: &Target, service: &str, patch: &Value) -> Op {
@@ -274,7 +277,11 @@ pub(super) fn patch_claims(target: &Target, claims: &[&str], flags: &[&str]) -> 
 /// Changes some keys of a Secret. The patch is passed on standard input.
 pub fn patch_secret(target: &Target, secret: &str, patch: StdinPart) -> Op {
     let args = ["patch", "secret", secret, "--type", "merge", "--patch-file", "/dev/stdin"];
-    patching(Kind::Secret, call(target, &args).with_stdin(vec![patch]))
+    patching_secret(target, secret, call(target, &args).with_stdin(vec![patch]))
+}
+
+fn patching_secret(target: &Target, secret: &str, command: CommandSpec) -> Op {
+    patching(Kind::Secret, command).affecting(target, &[Kind::Secret.named(secret)])
 }
 
 /// The operation of a `kubectl patch`, `annotate` or `label`. All three need the same permission.
@@ -308,11 +315,15 @@ pub fn note_boot(target: &Target, secret: &str, tag: &str) -> Op {
 
 pub fn annotate_secret(target: &Target, secret: &str, key: &str, value: &str) -> Op {
     let args = ["annotate", "secret", secret, "--overwrite", &format!("{key}={value}")];
-    patching(Kind::Secret, call(target, &args))
+    patching_secret(target, secret, call(target, &args))
 }
 
 pub fn remove_annotation(target: &Target, secret: &str, key: &str) -> Op {
-    patching(Kind::Secret, call(target, &["annotate", "secret", secret, &format!("{key}-")]))
+    patching_secret(
+        target,
+        secret,
+        call(target, &["annotate", "secret", secret, &format!("{key}-")]),
+    )
 }
 
 // Deleting objects
@@ -325,10 +336,14 @@ pub fn remove_annotation(target: &Target, secret: &str, key: &str) -> Op {
 pub fn delete(target: &Target, objects: &[ObjectName]) -> Op {
     let runs_brokers = |object: &ObjectName| matches!(object.kind, Kind::Pod | Kind::StatefulSet);
     assert!(!objects.iter().any(runs_brokers), "only an operation may delete brokers");
-    delete_any(target, objects)
+
+    // Kubernetes creates the claims of brokers, and only their names tie them to the StatefulSet.
+    let mut with_owner = objects.to_vec();
+    with_owner.retain(|object| object.kind != Kind::PersistentVolumeClaim);
+    delete_any(target, objects).affecting(target, &with_owner)
 }
 
-/// Like [`delete`], without its check.
+/// Like [`delete`], without its checks.
 pub(crate) fn delete_any(target: &Target, objects: &[ObjectName]) -> Op {
     let names: Vec<String> = objects.iter().map(ToString::to_string).collect();
     let kinds: Vec<Kind> = objects.iter().map(|object| object.kind).collect();

@@ -10,6 +10,7 @@ pub mod lease;
 pub mod objects;
 pub mod op;
 pub mod operator;
+pub mod owner;
 pub mod permissions;
 pub mod recovery;
 pub mod secret_mounts;

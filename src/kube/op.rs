@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use super::objects::Kind;
+use super::objects::{Kind, ObjectName};
+use super::owner::Affected;
 use super::permissions::Permission;
 use super::target::Target;
 use crate::system::process::CommandSpec;
@@ -17,6 +18,7 @@ pub struct Op {
     needs: Needs,
     effect: Effect,
     stopped: StoppedPods,
+    affected: Vec<Affected>,
 }
 
 /// The pods whose brokers an operation stops, for good or for a restart.
@@ -66,7 +68,13 @@ pub enum Effect {
 
 impl Op {
     pub fn new(command: CommandSpec, needs: Needs, effect: Effect) -> Self {
-        Self { command, needs, effect, stopped: StoppedPods::Named(Vec::new()) }
+        Self {
+            command,
+            needs,
+            effect,
+            stopped: StoppedPods::Named(Vec::new()),
+            affected: Vec::new(),
+        }
     }
 
     /// An operation that uses each of these verbs on objects of each of these kinds. It changes the
@@ -118,6 +126,50 @@ impl Op {
     pub(crate) fn stopping_from(self, target: &Target, ordinal: u32) -> Self {
         let stateful_set = target.stateful_set.clone();
         Self { stopped: StoppedPods::From { stateful_set, ordinal }, ..self }
+    }
+
+    /// States that the operation overwrites, patches or deletes these objects. The engine runs it
+    /// only if each of them is missing, or mqctl has created it for this release.
+    #[must_use]
+    pub(crate) fn affecting(self, target: &Target, objects: &[ObjectName]) -> Self {
+        let affected = objects.iter().map(|object| Affected {
+            target: target.clone(),
+            object: object.clone(),
+            may_be_of_chart: false,
+        });
+        Self { affected: affected.collect(), ..self }
+    }
+
+    /// Also accepts objects that Helm or the operator has created for the release.
+    #[must_use]
+    pub(crate) fn or_of_chart(mut self) -> Self {
+        for affected in &mut self.affected {
+            affected.may_be_of_chart = true;
+        }
+        self
+    }
+
+    pub(crate) fn affected(&self) -> &[Affected] {
+        &self.affected
+    }
+
+    /// Takes the matching objects out of a deletion, and returns them. Other operations stay as they
+    /// are.
+    pub(crate) fn spare(&mut self, matches: impl Fn(&Affected) -> bool) -> Vec<ObjectName> {
+        if self.command.subcommand.as_deref() != Some("delete") {
+            return Vec::new();
+        }
+
+        let spared = self.affected.extract_if(.., |affected| matches(affected));
+        let spared: Vec<ObjectName> = spared.map(|affected| affected.object).collect();
+        self.command.args.retain(|arg| spared.iter().all(|object| object.to_string() != *arg));
+        spared
+    }
+
+    /// Whether a deletion still names an object, such as `pod/prodmq-0`, after [`Self::spare`].
+    pub(crate) fn names_objects(&self) -> bool {
+        let mut operands = self.command.args.iter().rev().take_while(|arg| *arg != "delete");
+        operands.any(|arg| arg.contains('/'))
     }
 
     pub(crate) fn stops(&self, pod: &str) -> bool {

@@ -9,6 +9,7 @@ use super::objects::Kind;
 use super::objects::rabbitmq_cluster::PAUSE_LABEL;
 use super::op::Op;
 use super::target::Target;
+use crate::system::digest;
 use crate::system::process::{CommandSpec, StdinPart};
 
 /// The resource, as kubectl takes it.
@@ -17,6 +18,9 @@ pub const RESOURCE: &str = "rabbitmqclusters.rabbitmq.com";
 /// The manifest that installs the version of the operator that mqctl is tested with.
 pub const MANIFEST: &str =
     "https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml";
+
+/// Separates the place of a manifest from the checksum that its objects must have.
+pub const CHECKSUM_PREFIX: &str = "#sha256=";
 
 /// The label of the operator's Deployment.
 pub const SELECTOR: &str = "app.kubernetes.io/name=rabbitmq-cluster-operator";
@@ -40,6 +44,11 @@ pub fn read_manifest(target: &Target, manifest: &str) -> CommandSpec {
     let mut args = vec!["create", "--dry-run=client", "--validate=false"];
     args.extend(["--filename", manifest, "--output", "json"]);
     call_without_namespace(target, &args).with_timeout(Duration::from_secs(120))
+}
+
+/// The SHA-256 of the objects in a manifest. kubectl downloads the file, so mqctl never sees its bytes.
+pub fn checksum(objects: &[Value]) -> String {
+    digest::sha256_prefix([json!(objects).to_string().as_bytes()], 64)
 }
 
 /// Creates these objects, each in its own namespace. That needs permissions in the whole cluster.

@@ -22,6 +22,15 @@ pub fn access_reviews(target: &Target, permissions: &[Permission]) -> CommandSpe
 
 fn access_review(target: &Target, (verb, group, resource): &Permission) -> Value {
     let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
+
+    // A role may be limited to the objects of one release, as that of the backup CronJob is.
+    let name = match resource {
+        _ if matches!(*verb, "list" | "watch") => String::new(),
+        "pods" => target.first_pod(),
+        "statefulsets" => target.stateful_set.clone(),
+        _ => String::new(),
+    };
+
     json!({
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SelfSubjectAccessReview",
@@ -31,6 +40,7 @@ fn access_review(target: &Target, (verb, group, resource): &Permission) -> Value
             "group": group,
             "resource": resource,
             "subresource": subresource,
+            "name": name,
         }},
     })
 }

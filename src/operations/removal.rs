@@ -83,9 +83,9 @@ fn delete_brokers(live: &Live) -> Option<Step> {
 
     let step = Step::destroys("delete the brokers", "all at once; disconnects all clients")
         .loses([Loss::Everything]);
-    let step =
-        statefulset::remove(live, step).run(kubectl::delete_pods(target, &pods, Grace::Short));
-    Some(step.done("brokers deleted"))
+    let helpers: Vec<_> = names.volume_readers.iter().map(|pod| Kind::Pod.named(pod)).collect();
+    let delete = kubectl::delete_pods(target, &pods, Grace::Short).affecting(target, &helpers);
+    Some(statefulset::remove(live, step).run(delete).done("brokers deleted"))
 }
 
 /// Deletes the volumes, and the ConfigMap with the evidence that was saved from them.

@@ -75,6 +75,8 @@ pub enum Function {
     PurgeQueue,
     #[strum(serialize = "mqctl_move:move")]
     MoveMessages,
+    #[strum(serialize = "mqctl_origins:list")]
+    ListOrigins,
 
     #[strum(serialize = "mqctl_definitions:export")]
     ExportDefinitions,
@@ -160,6 +162,7 @@ impl Function {
             | Self::ReadUsers
             | Self::FindQueues
             | Self::PeekMessages
+            | Self::ListOrigins
             | Self::ExportDefinitions
             | Self::ReadInventory
             | Self::DescribeData

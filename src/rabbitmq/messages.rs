@@ -1,4 +1,4 @@
-//! The answers of `mqctl_messages` and `mqctl_move`.
+//! The answers of `mqctl_messages`, `mqctl_origins` and `mqctl_move`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -73,6 +73,21 @@ pub(crate) struct Death {
 }
 
 #[derive(Debug, Deserialize)]
+pub(crate) struct Origins {
+    /// The queues whose dead letters are routed to the queue.
+    pub(crate) possible: Vec<String>,
+    /// What each of its next messages claims. `None` for a message that isn't a dead letter.
+    pub(crate) next: Vec<Option<ClaimedOrigin>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ClaimedOrigin {
+    pub(crate) queue: String,
+    pub(crate) is_trusted: bool,
+}
+
+#[derive(Debug, Deserialize)]
 pub(crate) struct PurgeResult {
     pub(crate) purged: u64,
     pub(crate) left: Option<Depth>,
@@ -102,6 +117,7 @@ pub(crate) enum Cause {
     Silent,
     Withheld,
     NoOrigin,
+    Forged,
     Fleeting,
     Missing,
     Unsupported,

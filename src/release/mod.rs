@@ -23,7 +23,7 @@ pub(crate) mod permissions;
 pub mod preview;
 pub(crate) mod queues;
 pub(crate) mod quota;
-mod readable;
+pub(crate) mod readable;
 pub mod references;
 pub(crate) mod refusals;
 pub(crate) mod render;

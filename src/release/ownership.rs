@@ -13,14 +13,14 @@ use crate::helm::hooks;
 use crate::helm::manifest_diff::object_name;
 use crate::kube::kubectl;
 use crate::kube::objects::{self, annotation};
+use crate::kube::owner::MANAGED_BY;
 use crate::kube::target::Target;
 use crate::system::process::{CommandRunner, StdinPart};
 use crate::system::secret::SecretStore;
 
-/// The annotations and the label by which Helm recognizes the objects of a release.
+/// The annotations by which Helm recognizes the objects of a release.
 const RELEASE: &str = "meta.helm.sh/release-name";
 const NAMESPACE: &str = "meta.helm.sh/release-namespace";
-const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// The owner of an object that does not belong to this release.
 #[derive(Clone, Debug, PartialEq, Eq)]

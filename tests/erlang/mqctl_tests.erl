@@ -26,6 +26,19 @@ a_local_call_stays_in_its_module_test() ->
     ?assertEqual({a, b}, Call('mqctl_a:run', [])).
 
 
+an_origin_counts_only_with_its_dead_letter_exchange_test() ->
+    Claimed = [<<"orders">>, <<"orders">>, <<"payments">>, none],
+    Exchanges = [<<"dlx">>, <<>>, <<"dlx">>, <<"dlx">>],
+    ?assertEqual([<<"orders">>, {forged, <<"orders">>}, {forged, <<"payments">>}, none],
+                 call('mqctl_origins:check', [Claimed, Exchanges, #{<<"orders">> => <<"dlx">>}])).
+
+
+topic_patterns_match_as_in_an_exchange_test() ->
+    Matches = fun(Pattern) -> call('mqctl_origins:topic_matches', [Pattern, <<"a.b.c">>]) end,
+    Matching = [<<"#">>, <<"a.#">>, <<"*.b.*">>, <<"#.a.b.#.c.#">>],
+    ?assertEqual(Matching, lists:filter(Matches, Matching ++ [<<>>, <<"*">>, <<"a.*">>, <<"#.b">>, <<"a.b.c.*">>])).
+
+
 names_of_any_bytes_come_back_unchanged_test() ->
     Names = [<<"orders">>, <<"Grüße"/utf8>>, <<"caf", 233>>, <<255, 0, 128>>, <<16#10FEE9/utf8>>, <<233>>],
     Texts = [ call('mqctl_text:from_bytes', [Name]) || Name <- Names ],

@@ -47,6 +47,7 @@ fn call_function(
         "mqctl_dead_letters:at_risk" => json!({"total": 0, "queues": []}),
         "mqctl_contents:read" => contents(cluster, release),
         "mqctl_activity:sample" | "mqctl_clients:list" | "mqctl_repair:repair" => json!([]),
+        "mqctl_origins:list" => json!({"possible": ["invoices", "orders"], "next": []}),
         "mqctl_move:move" => json!({"moved": input["limit"]}),
         "mqctl_users:write" => json!({"problem": null}),
         "mqctl_backup:count" | "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),

@@ -29,6 +29,7 @@ const READING_FUNCTIONS: &[&str] = &[
     "mqctl_users:read",
     "mqctl_messages:find",
     "mqctl_messages:peek",
+    "mqctl_origins:list",
     "mqctl_definitions:export",
     "mqctl_migration:inventory",
     "mqctl_cluster:evidence",

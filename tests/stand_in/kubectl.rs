@@ -42,7 +42,8 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["scale", _, set, _, replicas, ..] => scale(cluster, set, replicas.parse().unwrap()),
         ["delete", "statefulset", name, ..] => delete(cluster, &[&format!("statefulset/{name}")]),
         ["delete", words @ ..] => delete(cluster, words),
-        ["wait" | "label", ..] => Reply::default(),
+        ["label", object, labels @ ..] => label(cluster, object, labels),
+        ["wait", ..] => Reply::default(),
         _ => return None,
     })
 }
@@ -250,6 +251,18 @@ fn annotate(cluster: &Cluster, words: &[&str]) -> Reply {
                 words[1]
             ));
         }
+    }
+    Reply::default()
+}
+
+fn label(cluster: &Cluster, object: &str, labels: &[&str]) -> Reply {
+    // Tests say themselves whether the operator is paused.
+    if !object.starts_with("rabbitmqclusters") {
+        cluster.change(&object.replacen('/', ".", 1), |object| {
+            for (key, value) in labels.iter().filter_map(|label| label.split_once('=')) {
+                object.metadata.labels.insert(key.to_owned(), value.to_owned());
+            }
+        });
     }
     Reply::default()
 }

@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 use super::volumes::{LONGEST_COPY, Volumes};
 use crate::engine::Step;
 use crate::kube::kubectl;
-use crate::kube::objects::Kind;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::{Kind, ObjectName};
+use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::profile::backup::Location;
 use crate::release::state::ClusterState;
@@ -35,17 +36,12 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
         object["metadata"]["annotations"] = json!({SCHEDULE: digest});
     }
 
-    let mut permissions =
-        "its service account may read mqctl's Secret and run commands in the brokers".to_owned();
-    if volumes.needs_helper_pods() {
-        permissions += ", and create and delete pods and StatefulSets in the namespace";
-    }
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
     let title = format!("CronJob {}", BackupJob::name(&target.release));
     let step = Step::changes(&title, format!("makes a backup at `{schedule}` (UTC)"))
-        .effects(vec![format!("{title} stops brokers for each backup; {permissions}")])
+        .effects(effects(&title, &volumes))
         .run(kubectl::annotate_secret(target, &names.secret, SCHEDULE, &digest))
-        .run(kubectl::apply(target, Kind::CronJob, vec![StdinPart::Text(list.to_string())]))
+        .run(kubectl::apply(target, &object_names(target), vec![StdinPart::Text(list.to_string())]))
         .done(format!("{title} written"));
     Some(step)
 }
@@ -57,10 +53,34 @@ pub(crate) fn delete(release: &Release, state: &ClusterState) -> Option<Step> {
 
     let name = BackupJob::name(&target.release);
     let step = Step::changes(format!("delete CronJob {name}"), "its backups stay")
-        .run(kubectl::delete(target, &KINDS.map(|kind| kind.named(&name))))
+        .run(kubectl::delete(target, &object_names(target)))
         .run(kubectl::remove_annotation(target, &names.secret, SCHEDULE))
         .done(format!("CronJob {name} deleted"));
     Some(step)
+}
+
+fn object_names(target: &Target) -> [ObjectName; 4] {
+    KINDS.map(|kind| kind.named(&BackupJob::name(&target.release)))
+}
+
+/// What the job runs, and what [`rules`] allow it to do.
+fn effects(title: &str, volumes: &Volumes<'_>) -> Vec<String> {
+    let settings = &volumes.release.profile.backup;
+    let image = settings.image.as_deref().unwrap_or_default();
+    let secret = settings.secret.as_deref().unwrap_or_default();
+
+    let mut effects = vec![
+        format!("{title} runs the image `{image}` with Secret `{secret}`, and stops brokers for each backup"),
+        "its service account may read the password and the Erlang cookie, run commands in the brokers, \
+         create ConfigMaps, and write the release's journal"
+            .to_owned(),
+    ];
+    if volumes.needs_helper_pods() {
+        let further = "it may also replace the StatefulSet and its pods, and create helper pods and run \
+                       commands in them; such a pod could mount any Secret in the namespace";
+        effects.push(further.to_owned());
+    }
+    effects
 }
 
 fn objects(volumes: &Volumes<'_>) -> [Value; 4] {
@@ -113,7 +133,8 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
         rule("", &["configmaps"], &["get"], &[&names.evidence, &names.start_gate]),
         rule("", &["configmaps"], &["get", "update"], &[&names.journal]),
         rule("", &["secrets"], &["get"], &[&names.secret, &names.retired]),
-        rule("", &["secrets"], &["patch"], &[&names.secret]),
+        // Kubernetes can't limit a plain `create` to a name.
+        rule("", &["configmaps"], &["create"], &[]),
         rule("coordination.k8s.io", &["leases"], &["create"], &[]),
         rule(
             "coordination.k8s.io",
@@ -126,11 +147,16 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
         rules.push(rule("rabbitmq.com", &["rabbitmqclusters"], &["get"], &[&target.release]));
     }
     if volumes.needs_helper_pods() {
+        // mqctl creates these objects with server-side apply, which can be limited to names.
+        let all_pods: Vec<&String> = names.pods.iter().chain(&names.volume_readers).collect();
+        let changes = ["create", "patch", "delete"];
         rules.extend([
-            rule("apps", &["statefulsets"], &["create", "patch", "delete", "watch"], &[]),
-            rule("", &["pods"], &["create", "patch", "delete", "watch"], &[]),
-            rule("", &["pods/exec"], &["get", "create"], &[]),
+            rule("apps", &["statefulsets"], &changes, &[&names.stateful_set]),
+            rule("apps", &["statefulsets"], &["watch"], &[]),
             rule("apps", &["controllerrevisions"], &["list"], &[]),
+            rule("", &["pods"], &changes, &all_pods),
+            rule("", &["pods"], &["watch"], &[]),
+            rule("", &["pods/exec"], &["get", "create"], &all_pods),
             rule("", &["configmaps"], &["list"], &[]),
         ]);
     }

@@ -80,9 +80,10 @@ impl Volumes<'_> {
 
     pub(super) fn start_helper_pod(&self, step: Step, ordinal: usize, manifest: &Value) -> Step {
         let manifest = vec![StdinPart::Text(manifest.to_string())];
+        let pod = helper_mount(self.release, ordinal).pod;
         step.run(helper_pod::delete(&self.release.target, &self.release.names.volume_readers))
-            .run(kubectl::apply(&self.release.target, Kind::Pod, manifest))
-            .wait(Condition::Running(helper_mount(self.release, ordinal).pod))
+            .run(kubectl::apply(&self.release.target, &[Kind::Pod.named(&pod)], manifest))
+            .wait(Condition::Running(pod))
     }
 }
 

@@ -47,8 +47,15 @@ impl WriteBinding {
     /// Keeps other keys and annotations. Fails if the Secret no longer has this version.
     fn patch(&self, release: &Target, data: &Data, version: &str) -> Op {
         let patch = json!({"metadata": {"resourceVersion": version}, "data": data});
-        kubectl::patch_secret(&target_of(release, &self.binding), &self.binding.name, hide(&patch))
+        let target = target_of(release, &self.binding);
+        checked_by_task(kubectl::patch_secret(&target, &self.binding.name, hide(&patch)), &target)
     }
+}
+
+/// The engine's check of the owner is for the namespace of the release. These tasks make a stricter
+/// one right before the change.
+fn checked_by_task(op: Op, target: &Target) -> Op {
+    op.affecting(target, &[])
 }
 
 fn hide(input: &Value) -> StdinPart {
@@ -91,7 +98,8 @@ pub(super) struct DeleteBinding(pub(super) Binding);
 
 impl DeleteBinding {
     fn op(&self, release: &Target) -> Op {
-        kubectl::delete(&target_of(release, &self.0), &[Kind::Secret.named(&self.0.name)])
+        let target = target_of(release, &self.0);
+        checked_by_task(kubectl::delete(&target, &[Kind::Secret.named(&self.0.name)]), &target)
     }
 }
 

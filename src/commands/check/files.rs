@@ -16,7 +16,7 @@ use crate::release::credentials::{self, SourceCheck};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::sops;
 use crate::system::yaml::Diagnostic;
-use crate::system::{git, secrets_file};
+use crate::system::{git, process, secrets_file};
 use crate::text::Text;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
@@ -75,7 +75,7 @@ impl ProfileCheck {
             interactivity: Interactivity::NonInteractive,
             policy: LookupPolicy::IfNeeded,
         };
-        tools.remove_from_env(secret_variables::in_file(&path));
+        process::remove_from_env(secret_variables::in_file(&path));
         let profile = profile::load_with(&path, &|request| lookup.metadata(request));
 
         let mut sources = Vec::new();

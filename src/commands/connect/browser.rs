@@ -5,6 +5,7 @@ use super::endpoint::{Endpoint, Login};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
+use crate::system::process::CommandRunner;
 use crate::system::secret::Secret;
 use crate::text::mqctl;
 use crate::ui::output;
@@ -34,11 +35,11 @@ pub(super) fn management_endpoint(endpoints: &[Endpoint]) -> Result<&Endpoint, F
 pub(super) fn open(context: &Context, profile: &Profile, management: &Endpoint, login: Login<'_>) {
     let password = login.password.map_or("", Secret::reveal);
     let is_copied =
-        COPY.iter().any(|(program, args)| context.tools.start_detached(program, args, password));
+        COPY.iter().any(|(program, args)| CommandRunner::start_detached(program, args, password));
 
     let url = management.url(login.without_password());
     let browser = context.variable("BROWSER").unwrap_or_else(|| OPEN.to_owned());
-    let is_opened = context.tools.start_detached(&browser, &[url.as_str()], "");
+    let is_opened = CommandRunner::start_detached(&browser, &[url.as_str()], "");
 
     let open = if is_opened { "opened" } else { "open" };
     output::print_status(format!(

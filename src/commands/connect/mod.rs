@@ -23,6 +23,7 @@ use crate::release::refusals::require_ready_pod;
 use crate::release::state::ClusterState;
 use crate::release::{credentials, discovery};
 use crate::system::clock::interruptible_sleep;
+use crate::system::process::{self, Output};
 use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
 use crate::ui::{output, spinner};
@@ -125,11 +126,12 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     while_forwarding(context, &release, &endpoints, || {
         if let Some((program, arguments)) = args.command.split_first() {
             // An inherited URL would lead the client to another cluster.
-            context.tools.remove_from_env(ExposedPort::ALL.map(url_variable).to_vec());
+            process::remove_from_env(ExposedPort::ALL.map(url_variable).to_vec());
             return context.tools.run_attached(
                 program,
                 arguments,
                 &variables(&endpoints, login, ca_file),
+                Output::Unchanged,
             );
         }
 

@@ -43,7 +43,11 @@ impl<'a> CredentialsSecret<'a> {
         let title = format!("Secret {}", self.release.names.secret);
         Step::changes(&title, detail)
             .id(WRITE_STEP)
-            .run(kubectl::apply(&self.release.target, Kind::Secret, self.manifest()))
+            .run(kubectl::apply(
+                &self.release.target,
+                &[Kind::Secret.named(&self.release.names.secret)],
+                self.manifest(),
+            ))
             .done(format!("{title} written"))
     }
 

@@ -46,7 +46,7 @@ pub(crate) fn retire(
     let kinds = kinds.join(" and ");
     let detail = format!("records the old {kinds} as retired");
     let step = Step::changes(format!("Secret {}", names.retired), detail)
-        .run(kubectl::apply(target, Kind::Secret, manifest))
+        .run(kubectl::apply(target, &[Kind::Secret.named(&names.retired)], manifest))
         .done(format!("old {kinds} recorded as retired"));
     Some(step)
 }

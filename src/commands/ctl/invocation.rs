@@ -67,6 +67,10 @@ impl<'a> Invocation<'a> {
         Command::new([self.tool]).args(&self.args)
     }
 
+    pub(super) fn command_name(&self) -> Option<&str> {
+        without_leading_options(&self.args).first().copied()
+    }
+
     /// An unknown command counts as destructive, because plugins and new versions add commands.
     pub(super) fn impact(&self) -> Impact {
         match without_leading_options(&self.args) {

@@ -19,6 +19,7 @@ use crate::release::live::Live;
 use crate::release::observe::{StateQuery, require_permissions_in};
 use crate::release::permissions::CTL_PERMISSIONS;
 use crate::release::state::{ClusterState, PodState};
+use crate::system::process::Output;
 use crate::text::mqctl;
 use crate::text::printable::one_line;
 use crate::ui::output;
@@ -76,7 +77,7 @@ pub(crate) fn run(args: &CtlArgs, context: &Context) -> Result<ExitCode> {
         return Ok(ExitCode::Success);
     }
 
-    let code = context.tools.run_call_attached(op.command())?;
+    let code = context.tools.run_call_attached(op.command(), output_of(&invocation))?;
     if code == TIMED_OUT {
         output::print_warning(format!(
             "{} was ended after {} s (--timeout); the broker may still complete the command",
@@ -85,6 +86,16 @@ pub(crate) fn run(args: &CtlArgs, context: &Context) -> Result<ExitCode> {
         ));
     }
     Ok(code)
+}
+
+/// Clients choose much of what the tools print. But `observer` draws the whole screen, and an export
+/// into a file must stay exact.
+fn output_of(invocation: &Invocation<'_>) -> Output {
+    match invocation.command_name() {
+        Some("observer") => Output::Unchanged,
+        Some("export_definitions") if !std::io::stdout().is_terminal() => Output::Unchanged,
+        _ => Output::WithoutControlSequences,
+    }
 }
 
 fn named_pod<'a>(release: &Release, state: &'a ClusterState, broker: &str) -> Result<&'a str> {

@@ -31,7 +31,8 @@ pub struct PlanArgs {
 }
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
-    let plan = context.check_plan(&upgrade::prepare(&args.upgrade, None, context)?.plan)?;
+    let prepared = upgrade::prepare(&args.upgrade, None, context)?;
+    let plan = context.check_plan(&prepared.plan, &prepared.found.secrets)?;
 
     if context.json() {
         output::print_json(&plan.to_json());

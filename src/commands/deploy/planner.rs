@@ -18,6 +18,7 @@ use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan
 use crate::error::Failure;
 use crate::helm;
 use crate::helm::HelmRelease;
+use crate::helm::privileges;
 use crate::kube::kubectl;
 use crate::operations::{roll, start};
 use crate::profile::helm::{expected_digest, overrides};
@@ -43,7 +44,7 @@ pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
 
     let expose_input = change.expose_input();
     let external_service = match &expose_input {
-        Some(input) => expose::planner::apply(input)?,
+        Some(input) => expose::planner::apply(input),
         None => None,
     };
 
@@ -326,14 +327,15 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
 
 /// Lets the step write the built-in chart to the folder that Helm reads it from, if the release
 /// uses that chart.
-pub(crate) fn with_chart(step: Step, change: &ReleaseChange<'_>) -> Step {
-    if !change.release.profile.uses_embedded_chart() {
+pub(crate) fn with_chart(mut step: Step, change: &ReleaseChange<'_>) -> Step {
+    let profile = &change.release.profile;
+    if !profile.uses_embedded_chart() {
         return step;
     }
-    step.action(LocalChange::ExtractChart(
-        change.release.profile.embedded,
-        PathBuf::from(&change.chart.reference),
-    ))
+
+    step.has_default_chart =
+        profile.values.is_empty() && privileges::is_usual_image(&profile.image.repository);
+    step.action(LocalChange::ExtractChart(profile.embedded, PathBuf::from(&change.chart.reference)))
 }
 
 /// `1 StatefulSet, 2 Services, 4 other objects`

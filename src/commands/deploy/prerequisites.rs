@@ -26,7 +26,7 @@ pub struct OperatorArgs {
     ///
     /// Only for `chart: operator`. mqctl applies the manifest of version 2.20.0 from the operator's
     /// release page, or this file or URL. At a terminal, mqctl offers this without the flag, unless
-    /// you pass --yes.
+    /// you pass --yes. The plan shows a checksum; append it to MANIFEST to refuse other content.
     #[arg(
         long,
         value_name = "MANIFEST",
@@ -67,7 +67,15 @@ pub(crate) fn operator(
     }
 
     let manifest = manifest.unwrap_or(MANIFEST);
+    let (manifest, pinned) = match manifest.split_once(operator::CHECKSUM_PREFIX) {
+        Some((place, checksum)) => (place, Some(checksum)),
+        None => (manifest, None),
+    };
     let objects = fetch_manifest(context, release, manifest)?;
+    if let Some(pinned) = pinned {
+        require_checksum(manifest, &objects, pinned)?;
+    }
+
     let timeout = context.timeout_or(release.profile.timeouts.install);
     Ok(Some(engine::operator::install(release, command_name, manifest, &objects, timeout)))
 }
@@ -145,6 +153,20 @@ fn fetch_manifest(context: &Context, release: &Release, manifest: &str) -> Resul
         return Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(hint).into());
     }
     Ok(kubectl::items(&reply))
+}
+
+fn require_checksum(manifest: &str, objects: &[Value], pinned: &str) -> Result<(), Failure> {
+    let actual = operator::checksum(objects);
+    if actual == pinned {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the objects in the operator's manifest `{manifest}` have the checksum `{actual}`, not \
+         `{pinned}`"
+    );
+    let hint = "find out why the manifest has changed before you install it";
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
 }
 
 /// The objects that the change creates, and that may exist already.

@@ -289,7 +289,7 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
 
     let step = roll::by_controller(change.state, Step::changes("helm upgrade", detail));
     planner::with_chart(step, change)
-        .run(kubectl::apply(target, Kind::Secret, secret.manifest()))
+        .run(kubectl::apply(target, &[Kind::Secret.named(&names.secret)], secret.manifest()))
         .run(helm::upgrade_install(target, &change.chart, values, profile.timeouts.install))
         .wait(Condition::AllReady)
         .run(kubectl::note_boot(target, &names.secret, tag))

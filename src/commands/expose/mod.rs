@@ -88,7 +88,7 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
 
     if args.remove {
         require_permissions(&state, target)?;
-        return context.run_plan(&planner::remove(&input)?, &mut SecretStore::default());
+        return context.run_plan(&planner::remove(&input), &mut SecretStore::default());
     }
 
     require_can_change(&state, target)?;

@@ -7,7 +7,7 @@ use super::external_address::AddressCheck;
 use crate::engine::{Plan, Step};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
-use crate::kube::objects::{Kind, Service};
+use crate::kube::objects::Kind;
 use crate::profile::Release;
 use crate::profile::exposure::Exposure;
 use crate::release::drift::exposure::{ExposeInput, differences, is_exposed, manifest, ranges};
@@ -35,7 +35,7 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
     require_brokers(profile, state)?;
 
     let mut steps = Vec::new();
-    if let Some(mut step) = apply(input)? {
+    if let Some(mut step) = apply(input) {
         if profile.expose.is_none() {
             step = step.notes([
                 "the profile has no `expose`, so install and upgrade keep this Service as it is",
@@ -69,12 +69,8 @@ pub fn expose(input: &ExposeInput<'_>) -> Result<Plan> {
 }
 
 /// Plans the deletion of the external Service.
-///
-/// # Errors
-/// Another owner has a Service with this name.
-pub fn remove(input: &ExposeInput<'_>) -> Result<Plan> {
+pub fn remove(input: &ExposeInput<'_>) -> Plan {
     let ExposeInput { release, state, timeout, .. } = *input;
-    require_own_service(input)?;
     let steps = delete_service(release, state).into_iter().collect();
 
     let mut warnings = Vec::new();
@@ -85,35 +81,32 @@ pub fn remove(input: &ExposeInput<'_>) -> Result<Plan> {
     }
 
     let expose = mqctl!["expose", release.profile.name];
-    Ok(Plan {
+    Plan {
         summary: "delete the external Service".to_owned(),
         warnings,
         no_change_message: "nothing to remove: the release is not exposed".into(),
         next_steps: vec![text!["no longer exposed. To expose it again: ", expose]],
         timeout,
         ..Plan::new("expose", release, state, steps)
-    })
+    }
 }
 
 /// The step that creates or changes the external Service. `None` if the existing Service matches.
-///
-/// # Errors
-/// Another owner has a Service with this name.
-pub(crate) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
+pub(crate) fn apply(input: &ExposeInput<'_>) -> Option<Step> {
     let Release { target, names, .. } = input.release;
-    require_own_service(input)?;
 
     let manifest = manifest(input);
     let live = input.state.external.as_ref();
     let detail = match live.map(|live| differences(live, input, &manifest)) {
-        Some(changes) if changes.is_empty() => return Ok(None),
+        Some(changes) if changes.is_empty() => return None,
         Some(changes) => changes.join("; "),
         None => describe(input.exposure),
     };
 
     let title = format!("Service {}", names.external_service);
+    let service = Kind::Service.named(&names.external_service);
     let mut step = Step::changes(&title, detail)
-        .run(kubectl::apply(target, Kind::Service, vec![StdinPart::Text(manifest.to_string())]))
+        .run(kubectl::apply(target, &[service], vec![StdinPart::Text(manifest.to_string())]))
         .done(format!("{title} written"));
 
     // A server-side apply does not remove ports that another field manager has added.
@@ -122,7 +115,7 @@ pub(crate) fn apply(input: &ExposeInput<'_>) -> Result<Option<Step>> {
         let ports = &manifest["spec"]["ports"];
         step = step.run(kubectl::set_ports(target, &names.external_service, ports));
     }
-    Ok(Some(step))
+    Some(step)
 }
 
 /// The step that waits for an external address and connects to it. `None` if the existing Service
@@ -160,18 +153,6 @@ pub(crate) fn delete_service(release: &Release, state: &ClusterState) -> Option<
             .run(kubectl::delete(&release.target, &[Kind::Service.named(name)]))
             .done(format!("{title} deleted"));
     Some(step)
-}
-
-fn require_own_service(input: &ExposeInput<'_>) -> Result<()> {
-    if input.state.external.as_ref().is_none_or(Service::is_managed_by_mqctl) {
-        return Ok(());
-    }
-
-    let name = &input.release.names.external_service;
-    let message = format!("the Service `{name}` already exists, and mqctl did not create it");
-    let show = input.release.target.kubectl(&["get", "service", name, "--show-labels"]);
-    let hint = show.comment("rename or remove it first");
-    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }
 
 /// `LoadBalancer 192.168.1.39, amqp, from 192.168.0.0/16`

@@ -27,6 +27,9 @@ const MUTABLE: [&str; 7] = [
     "minReadySeconds",
 ];
 
+const IMMUTABLE: [&str; 4] =
+    ["spec.selector", "spec.serviceName", "spec.volumeClaimTemplates", POLICY];
+
 /// The field that says in which order pods are created. It is immutable.
 const POLICY: &str = "spec.podManagementPolicy";
 
@@ -190,6 +193,31 @@ impl ManifestDiff {
             }
             change.fields.iter_mut().for_each(FieldChange::mask);
         }
+    }
+
+    /// Masks every name and value that the chart may have derived from a secret. `public` is the
+    /// difference to a rendering that has seen none.
+    pub(crate) fn mask_unless_in(&mut self, public: &Self) {
+        for change in &mut self.objects {
+            let shown = public.objects.iter().find(|shown| shown.object == change.object);
+            if shown.is_none() && change.what == ChangeKind::Created {
+                MASK.clone_into(&mut change.object);
+            }
+
+            let shown_fields = shown.map_or(&[][..], |shown| &shown.fields);
+            for field in change.fields.iter_mut().filter(|field| !shown_fields.contains(field)) {
+                // A path with an old value comes from the deployed manifest.
+                let is_new_path = shown_fields.iter().all(|shown| shown.path != field.path);
+                if is_new_path && field.from.is_none() {
+                    MASK.clone_into(&mut field.path);
+                }
+                field.mask();
+            }
+        }
+
+        // Kubernetes has only a few such fields, but a chart can render any key.
+        let is_known = |field: &str| IMMUTABLE.contains(&field);
+        self.immutable.retain(|field| is_known(field) || public.immutable.contains(field));
     }
 
     fn push(&mut self, object: &Value, what: ChangeKind, fields: Vec<FieldChange>) {

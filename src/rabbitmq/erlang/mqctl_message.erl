@@ -2,7 +2,7 @@
 %% Functions take lists if a move needs them, because the interpreter is slow to call a function.
 -module(mqctl_message).
 
--export([describe/3, to_origins/1, as_published/1, persistent/1, bytes/1]).
+-export([describe/3, exchanges/1, to_origins/1, as_published/1, persistent/1, bytes/1]).
 
 -type message() :: tuple().
 
@@ -46,6 +46,12 @@ contents(Messages) ->
 
 address({basic_message, {resource, _, exchange, Exchange}, Keys, _, _, _}) -> {Exchange, Keys};
 address(Message) -> {mc:exchange(Message), mc:routing_keys(Message)}.
+
+
+%% The exchange through which each message has reached its queue.
+-spec exchanges([message()]) -> [binary()].
+exchanges(Messages) ->
+    [ element(1, address(Message)) || Message <- Messages ].
 
 
 death_to_json(none) -> null;

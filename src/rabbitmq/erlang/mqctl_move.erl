@@ -4,14 +4,14 @@
 -export([move/1]).
 
 
-%% Moves up to `limit` messages to the queue `to`, or to their origins if that is `null`. Starts no batch after three seconds,
-%% so that mqctl can show its progress. `obstacle` says why the next message cannot move. The next call gets the
-%% `memoryBaseline` of this one.
+%% Moves up to `limit` messages to the queue `to`, or to their origins if that is `null`. Those must be among `origins`. Starts
+%% no batch after three seconds, so that mqctl can show its progress. `obstacle` says why the next message cannot move. The next
+%% call gets the `memoryBaseline` of this one.
 -spec move(map()) -> map().
 move(#{<<"queue">> := Names, <<"to">> := To, <<"limit">> := Limit} = Input) ->
     Destination =
         case To of
-            null -> origin;
+            null -> {origins, mqctl_origins:trusted(maps:get(<<"origins">>, Input), mqctl_messages:lookup(Names))};
             _ -> mqctl_text:to_bytes(To)
         end,
     lock(Names, 120),
@@ -90,7 +90,7 @@ share(Count, #{ready := Ready, consumers := Consumers}) -> max(1, min(Count div 
 %% Returns how many messages to take. A quorum queue must not deliver more than fit into a batch, nor one that cannot move: see
 %% `give_back`.
 preview(Type, Source, Destination, MaxCount) ->
-    case {Type, Destination =:= origin orelse target(Source, Destination)} of
+    case {Type, is_tuple(Destination) orelse target(Source, Destination)} of
         {_, {obstacle, Obstacle}} ->
             {0, Obstacle};
         {classic, _} ->
@@ -157,8 +157,11 @@ give_back(quorum, Source, Taken, Client) ->
 route(Source, Destination, Ids, Messages) ->
     {Names, Addressed} =
         case Destination of
-            origin -> lists:unzip(mqctl_message:to_origins(Messages));
-            _ -> {lists:duplicate(length(Ids), Destination), Messages}
+            {origins, Trusted} ->
+                {Claimed, Restored} = lists:unzip(mqctl_message:to_origins(Messages)),
+                {mqctl_origins:check(Claimed, mqctl_message:exchanges(Messages), Trusted), Restored};
+            _ ->
+                {lists:duplicate(length(Ids), Destination), Messages}
         end,
     Published = mqctl_message:as_published(Addressed),
     Targets = [ {Name, if_safe(Destination, target(Source, Name))} || Name <- lists:usort(Names) ],
@@ -191,6 +194,11 @@ admit([{Id, Name, Message} | Rest], Targets, Admitted) ->
 %% Returns the queue of this name with its room in messages and in bytes.
 target(Source, none) ->
     {obstacle, obstacle(noOrigin, name(Source))};
+target(Source, {forged, Name}) ->
+    case target(Source, Name) of
+        {obstacle, #{cause := Cause}} = Obstacle when Cause =:= missing; Cause =:= noOrigin -> Obstacle;
+        _ -> {obstacle, obstacle(forged, Name)}
+    end;
 target(Source, Name) ->
     case Name =/= name(Source) andalso rabbit_amqqueue:lookup(setelement(4, amqqueue:get_name(Source), Name)) of
         false -> target(Source, none);
@@ -200,7 +208,7 @@ target(Source, Name) ->
 
 
 %% The plan names the risks of a given target. No one has agreed to those of an origin.
-if_safe(origin, {Queue, _Length, _Bytes} = Target) ->
+if_safe({origins, _}, {Queue, _Length, _Bytes} = Target) ->
     Settings = mqctl_queues:settings(Queue),
     DeletesExpired = is_map_key(<<"message-ttl">>, Settings) andalso not is_map_key(<<"dead-letter-exchange">>, Settings),
     case DeletesExpired orelse mqctl_messages:is_temporary(Queue) of

@@ -531,8 +531,8 @@
   origin: client
   patterns:
     - access to vhost '.*' refused for user '[^']*'("|$)
-  fix: add the permissions to `definitions`
-  risk: none
+  fix: find out who runs this client, and correct its virtual host if it doesn't belong there
+  risk: the refusal may be stopping an intruder, so grant access only to an application that you know
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: access to vhost 'shop' refused for user 'app'
 
@@ -541,8 +541,8 @@
   origin: client
   patterns:
     - '((configure|read|write) )?access to (queue|exchange|topic) ''.* refused for user'
-  fix: widen the permissions in `definitions`
-  risk: the user can then reach more objects
+  fix: find out who runs this client, and whether it should use that queue or exchange at all
+  risk: the refusal may be stopping an intruder, so grant access only to an application that you know
   source: rabbitmq-server, `rabbit_reader`, `rabbit_channel`, `rabbit_access_control`, `rabbit_queue_type`
   example: configure access to queue 'q' in vhost '/' refused for user 'app'
 

@@ -90,6 +90,7 @@ impl<'a> StateQuery<'a> {
         // If the API server does not answer the permission check, nothing counts as denied. The
         // call that lacks a permission then fails with its own error.
         state.denied = replies.get(reads).map(permissions::denied).unwrap_or_default();
+        state.owners.note(target, &calls[0], &replies[0]);
         state.baseline = Baseline::new(named.name(), names, &calls[..reads], &replies)?;
 
         Ok(if self.counts_absent_members {

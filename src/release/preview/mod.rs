@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::ownership;
 use super::state::BrokerSet;
+use crate::error::{ErrorKind, kind_of};
 use crate::helm;
 use crate::helm::manifest_diff::ManifestDiff;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
@@ -15,12 +16,14 @@ use crate::kube::{kubectl, objects, operator};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, StdinPart};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
+use public::PublicRendering;
 use refusal::{first_refusal, parse_conflicts, rejected};
 
 pub(crate) use install::{dry_run_install, install_rejection, require_accepted};
 pub(crate) use refusal::refused;
 
 mod install;
+mod public;
 mod refusal;
 
 /// The next revision of a release, before Helm creates it.
@@ -32,7 +35,7 @@ pub struct UpgradePreview {
     /// Helm has to remove a field of the StatefulSet, and cannot, because another program manages
     /// that field too.
     pub keeps_old_field: bool,
-    /// All objects as Helm renders them, and the StatefulSet that the operator would create.
+    /// All objects as Helm renders them without secrets, and the StatefulSet that the operator would create.
     pub rendered: Vec<Value>,
     /// The objects whose fields an upgrade sets again if they were changed outside Helm, as a JSON
     /// List.
@@ -66,11 +69,13 @@ pub(crate) fn preview(
     let has_secrets = values.iter().any(|part| matches!(part, StdinPart::JsonSecret(_)));
     let has_references = values.iter().any(|part| matches!(part, StdinPart::JsonWithReferences(_)));
 
-    let (mut changes, next_manifest, broker_replies) =
-        compare(tools, target, render, brokers, secrets)?;
-    let rendered = yaml::parse_documents(&next_manifest);
+    let (mut changes, next, broker_replies) = compare(tools, target, render, brokers, secrets)?;
+    let rendered = yaml::parse_documents(&next.manifest);
+    let public = next.public.as_deref().map(yaml::parse_documents);
 
-    let next_set = rendered
+    let next_set = public
+        .as_ref()
+        .unwrap_or(&rendered)
         .iter()
         .find(|object| is_stateful_set(object) && objects::name(object) == target.stateful_set);
     match (live, next_set) {
@@ -85,16 +90,24 @@ pub(crate) fn preview(
         changes.redact(&|text| secrets.redact(text) != text);
     }
 
-    // A manifest with secrets is returned only in a redacted form, and the API server does not
-    // check it.
+    // The API server does not check a manifest with the password or the cookie.
     if has_secrets {
-        let rendered = yaml::parse_documents(&secrets.redact(&next_manifest));
+        let rendered = public.unwrap_or_default();
         let preview = UpgradePreview { changes, rendered, ..UpgradePreview::default() };
         return Ok((preview, broker_replies));
     }
 
     let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
-    let conflicts = field_conflicts(tools, target, &objects, &checked)?;
+    let conflicts = match (field_conflicts(tools, target, &objects, &checked), &public) {
+        // A refusal repeats the invalid value.
+        (Err(error), Some(public)) if kind_of(&error) == ErrorKind::InvalidProfile => {
+            let (objects, checked) =
+                lists_for_dry_run(target, public.clone(), live, &changes.immutable);
+            field_conflicts(tools, target, &objects, &checked)?;
+            return Err(public::withheld("the API server rejects the chart's objects").into());
+        }
+        (conflicts, _) => conflicts?,
+    };
     let keeps_old_field = conflicts.is_none() && uses_server_side_apply(tools, target)?;
 
     let mut foreign = conflicts.unwrap_or_default();
@@ -102,8 +115,15 @@ pub(crate) fn preview(
         foreign.retain(|conflict| conflict.manager != operator::FIELD_MANAGER);
     }
 
-    let rendered = with_stateful_sets(&rendered);
+    let rendered = with_stateful_sets(&public.unwrap_or(rendered));
     Ok((UpgradePreview { changes, foreign, keeps_old_field, rendered, objects }, broker_replies))
+}
+
+/// The manifest of the next revision.
+pub(crate) struct NextManifest {
+    manifest: String,
+    /// The text that may be shown, if the chart has seen secrets while it rendered `manifest`.
+    public: Option<String>,
 }
 
 /// Compares the deployed manifest with the next one. Also returns the next manifest and the replies
@@ -118,7 +138,7 @@ pub(crate) fn compare(
     (mut render, may_generate): (CommandSpec, bool),
     brokers: Vec<CommandSpec>,
     secrets: &SecretStore,
-) -> Result<(ManifestDiff, String, Vec<CommandOutput>)> {
+) -> Result<(ManifestDiff, NextManifest, Vec<CommandOutput>)> {
     let mut calls = vec![helm::manifest(target), render.clone()];
     calls.extend(brokers);
     let mut replies = tools.run_all(&calls, secrets).into_iter().collect::<Result<Vec<_>>>()?;
@@ -126,10 +146,15 @@ pub(crate) fn compare(
     let mut next_reply = replies.remove(1);
     let deployed_reply = replies.remove(0);
 
-    if helm::needs_server_lookup(&next_reply) {
+    let looks_up = helm::needs_server_lookup(&next_reply);
+    if looks_up {
         render = helm::with_server_lookup(render);
         next_reply = tools.run(&render, secrets)?;
     }
+    let public = match PublicRendering::fetch(tools, &render, looks_up)? {
+        Some(public) if !next_reply.success() => return Err(public.explain(&next_reply)),
+        public => public.map(PublicRendering::into_manifest),
+    };
     let next = helm::read_rendered(&next_reply)?;
 
     // A release without a manifest counts as empty. Any other error ends the preview, because the
@@ -143,13 +168,22 @@ pub(crate) fn compare(
 
     // Values that differ in a second rendering are generated. They alone are no reason to upgrade.
     if may_generate && !changes.objects.is_empty() {
-        let again = helm::read_rendered(&tools.run(&render, secrets)?)?;
+        let reply = tools.run(&render, secrets)?;
+        if !reply.success() && public.is_some() {
+            return Err(public::withheld("Helm can't render the chart a second time").into());
+        }
+
+        let again = helm::read_rendered(&reply)?;
         let without_generated = ManifestDiff::without_generated(&deployed, &next, &again);
         if without_generated.objects.is_empty() {
             changes = without_generated;
         }
     }
-    Ok((changes, next, broker_replies))
+
+    if let Some(public) = &public {
+        changes.mask_unless_in(&ManifestDiff::between(&deployed, public));
+    }
+    Ok((changes, NextManifest { manifest: next, public }, broker_replies))
 }
 
 /// Two lists: the objects whose fields an upgrade may set again, and the objects that the API

@@ -14,6 +14,7 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::rabbitmq_cluster::RabbitmqCluster;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
 use crate::kube::objects::{ConfigMap, Event, Service, ServicePort};
+use crate::kube::owner::Owners;
 use crate::kube::target::Target;
 use crate::profile::Profile;
 use crate::rabbitmq::versions::Series;
@@ -128,6 +129,8 @@ pub struct ClusterState {
     pub denied: Vec<String>,
     /// Tells later whether the release is still in this state. `status` and `doctor` record none.
     pub baseline: Baseline,
+    /// Who has created each object that the query has read by name.
+    pub owners: Owners,
 
     // No operation depends on these. Each belongs to the commands that fill it.
     /// The state of the profile's `users`. From `users::fetch`, for `install`, `upgrade`, `plan`

@@ -26,8 +26,10 @@ use capture::Capture;
 use stdin::OpenInput;
 pub(crate) use stdin::compress;
 pub use stdin::{Stdin, StdinPart, StdinSource};
+pub(crate) use user_programs::Output;
 
 mod capture;
+mod filtered;
 mod pipe;
 pub(crate) mod recording;
 mod stdin;
@@ -51,6 +53,11 @@ const MOST_AT_ONCE: usize = 16;
 /// definitions is smaller than this.
 const LARGEST_OUTPUT_OF_POD: u64 = 256 << 20;
 const LARGEST_ERROR_OUTPUT: u64 = 16 << 20;
+
+/// The environment variables that contain a secret of the profile. Child processes do not need them
+/// and do not get them. Like the environment itself, the list belongs to the whole process, so that
+/// it also holds for code with a runner of its own.
+static WITHHELD: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// A program that mqctl starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -221,9 +228,6 @@ pub struct CommandRunner {
     /// The number of `-v` flags. `-v` prints each call and its duration. `-vv` also prints the
     /// standard input, with placeholders instead of secrets.
     pub verbosity: u8,
-    /// The environment variables that contain a secret of the profile. Child processes do not need
-    /// them and do not get them.
-    withheld: Arc<Mutex<Vec<String>>>,
     /// The copy of the kubeconfig that Helm and kubectl read during the whole run.
     kubeconfig: OnceLock<Arc<TemporaryFile>>,
     /// Whether the user has pressed Ctrl-C. A child process may end by it before mqctl's own signal
@@ -245,15 +249,6 @@ impl CommandRunner {
 
     pub(crate) fn is_pinned(&self) -> bool {
         self.kubeconfig.get().is_some()
-    }
-
-    /// Adds environment variables that no child process may inherit.
-    pub fn remove_from_env(&self, variables: Vec<String>) {
-        self.withheld().extend(variables);
-    }
-
-    fn withheld(&self) -> MutexGuard<'_, Vec<String>> {
-        self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Checks that a program is installed, so that mqctl fails before its first call and not in the
@@ -442,7 +437,7 @@ impl CommandRunner {
     }
 
     /// Runs a call with mqctl's own input and output, and without a time limit.
-    pub(crate) fn run_call_attached(&self, call: &CommandSpec) -> Result<ExitCode> {
+    pub(crate) fn run_call_attached(&self, call: &CommandSpec, output: Output) -> Result<ExitCode> {
         call.require_known_flags()?;
         if self.verbosity > 0 {
             output::print_trace(&format!("+ {call}"));
@@ -451,7 +446,7 @@ impl CommandRunner {
         let (args, kubeconfig) = self.with_pinned_kubeconfig(call);
         let variable =
             kubeconfig.map(|copy| ("KUBECONFIG".to_owned(), copy.display().to_string().into()));
-        self.run_attached(call.program.name(), &args, variable.as_slice())
+        self.run_attached(call.program.name(), &args, variable.as_slice(), output)
     }
 
     /// A child process without input gets an empty one. It never reads from the user's terminal or
@@ -499,9 +494,27 @@ impl CommandRunner {
             expression = expression.env("KUBECONFIG", copy);
         }
 
-        let expression = self.without_secret_variables(expression);
+        let expression = without_secret_variables(expression);
         Ok(expression.env("LC_ALL", "C").unchecked())
     }
+}
+
+/// Adds environment variables that no child process may inherit.
+pub fn remove_from_env(variables: Vec<String>) {
+    withheld().extend(variables);
+}
+
+fn withheld() -> MutexGuard<'static, Vec<String>> {
+    WITHHELD.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Keeps the variables with secrets of the profile from being inherited. Variables that `expression`
+/// sets remain.
+fn without_secret_variables(mut expression: Expression) -> Expression {
+    for name in withheld().iter() {
+        expression = expression.env_remove(name);
+    }
+    expression
 }
 
 /// Converts an output without copying it, because an export of definitions can have many megabytes.

@@ -7,15 +7,23 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Result;
+use duct::Handle;
 use duct::unix::HandleExt as _;
-use duct::{Expression, Handle};
 use zeroize::Zeroizing;
 
-use super::{CommandRunner, Program, tied};
+use super::filtered::Filters;
+use super::{CommandRunner, Program, tied, without_secret_variables};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 
 const SIGTERM: i32 = 15;
+
+/// How the output of an attached program reaches the user.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Output {
+    Unchanged,
+    WithoutControlSequences,
+}
 
 impl CommandRunner {
     /// Runs a program with mqctl's input and output and with additional environment variables.
@@ -26,6 +34,7 @@ impl CommandRunner {
         program: &str,
         args: &[String],
         variables: &[(String, Zeroizing<String>)],
+        output: Output,
     ) -> Result<ExitCode> {
         let exists = if program.contains('/') {
             Path::new(program).is_file()
@@ -41,7 +50,12 @@ impl CommandRunner {
         for (name, value) in variables {
             expression = expression.env(name, value.as_str());
         }
-        let child = self.without_secret_variables(expression).unchecked().start()?;
+        let mut filters = None;
+        if output == Output::WithoutControlSequences {
+            let (piped, threads) = Filters::attach(&expression)?;
+            (expression, filters) = (piped, Some(threads));
+        }
+        let child = without_secret_variables(expression).unchecked().start()?;
 
         while child.wait_timeout(Duration::from_millis(100))?.is_none() {
             if self.interrupted.load(Ordering::SeqCst) {
@@ -50,6 +64,10 @@ impl CommandRunner {
         }
 
         let status = child.wait()?.status;
+        if let Some(filters) = filters {
+            filters.finish();
+        }
+
         let code = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or_default());
         Ok(ExitCode::OfCommand(u8::try_from(code).unwrap_or(u8::MAX)))
     }
@@ -57,27 +75,15 @@ impl CommandRunner {
     /// Starts a program that may outlive mqctl and Ctrl-C. Returns false if it is missing or fails
     /// within two seconds.
     #[expect(clippy::disallowed_methods, reason = "door: starts the browser and the clipboard")]
-    pub(crate) fn start_detached(&self, program: &str, args: &[&str], input: &str) -> bool {
+    pub(crate) fn start_detached(program: &str, args: &[&str], input: &str) -> bool {
         let expression = duct::cmd(program, args).before_spawn(|command| {
             command.process_group(0);
             Ok(())
         });
-        let expression = self
-            .without_secret_variables(expression)
-            .stdin_bytes(input)
-            .stdout_null()
-            .stderr_null();
+        let expression =
+            without_secret_variables(expression).stdin_bytes(input).stdout_null().stderr_null();
 
         expression.start().is_ok_and(|child| child.wait_timeout(Duration::from_secs(2)).is_ok())
-    }
-
-    /// Keeps the variables with secrets of the profile from being inherited. Variables that
-    /// `expression` sets remain.
-    pub(super) fn without_secret_variables(&self, mut expression: Expression) -> Expression {
-        for name in self.withheld().iter() {
-            expression = expression.env_remove(name);
-        }
-        expression
     }
 }
 

@@ -167,6 +167,23 @@ pub(crate) fn parse_documents(text: &str) -> Vec<Value> {
     documents.map_while(Result::ok).filter(|document| !document.is_null()).collect()
 }
 
+/// Whether [`parse_documents`] finds everything in the stream that Helm finds. Helm accepts some
+/// documents that mqctl doesn't, resolves merge keys, and decodes binary keys.
+pub(crate) fn is_unambiguous(text: &str) -> bool {
+    let mut documents = serde_yaml::Deserializer::from_str(text).map(Value::deserialize);
+    // These are the ways to spell the tag `!!binary`.
+    let may_be_binary = ["!!b", "!!%", "!<", "%TAG"].iter().any(|tag| text.contains(tag));
+    !may_be_binary && documents.all(|document| document.is_ok_and(|it| !has_merge_key(&it)))
+}
+
+fn has_merge_key(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => fields.contains_key("<<") || fields.values().any(has_merge_key),
+        Value::Array(elements) => elements.iter().any(has_merge_key),
+        _ => false,
+    }
+}
+
 /// Returns every value in a mapping with its path, including mappings and lists.
 pub(crate) fn walk(map: &Map<String, Value>) -> Vec<(Vec<String>, &Value)> {
     let mut values = Vec::new();

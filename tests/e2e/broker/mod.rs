@@ -240,6 +240,9 @@ fn messages(caller: &Caller<'_>) {
         assert_eq!(caller.call(Function::MoveMessages, input)["moved"], 1);
     }
 
+    let origins = caller.call(Function::ListOrigins, json!({"queue": quorum, "limit": 1}));
+    assert_eq!(origins, json!({"possible": [], "next": [null]}));
+
     assert_eq!(caller.call(Function::PurgeQueue, json!({"queue": classic}))["purged"], 3);
     caller.client().send("Grüße 中", Kind::Classic, 2);
 }

@@ -37,7 +37,10 @@ pub(super) fn no_dead_letter_cycle(world: &mut World) {
         let origins = json!([{"reason": "expired", "queue": retry, "count": 5}]);
         assert_eq!(peek(world, &aside)["deadLetters"], origins);
 
-        queues(world, "move", &[&aside, "--to-origin"]).expect(0);
+        // Nothing dead-letters to that queue, so only the real one vouches for the origin.
+        queues(world, "move", &[&aside, "--to-origin"]).expect(1);
+        queues(world, "move", &[&aside, "--to", &parked]).expect(0);
+        queues(world, "move", &[&parked, "--to-origin"]).expect(0);
         await_ready(world, &client, &parked, 5);
         client.assert_has(&parked, 0..5);
     }

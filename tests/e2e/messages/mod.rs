@@ -20,6 +20,7 @@ mod client;
 mod delays;
 mod fresh_publish;
 mod limits;
+mod origins;
 
 pub(crate) fn tests() -> Vec<Test> {
     let commands = |tag: &'static str| {
@@ -45,6 +46,7 @@ pub(crate) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, MNESIA, 2).test("between brokers", between_brokers).long(),
     ];
     tests.extend(on_each_version("delayed messages", delays::survive_a_restart));
+    tests.extend(on_each_version("forged origins", origins::forged_origins_get_nothing));
     tests.extend(on_each_version("mixed sizes", limits::mixed_sizes));
     tests.extend(on_each_version("no dead-letter cycle", fresh_publish::no_dead_letter_cycle));
     tests

@@ -111,13 +111,14 @@ fn installs_the_operator_only_with_its_own_flag() {
     hint: mqctl install prodmq --install-operator   # installs it for all namespaces
     see: mqctl explain OPERATOR
     ");
-    assert_snapshot!(world.run(&["install", "prodmq", "--install-operator", "--dry-run"]).output(), @"
+    assert_snapshot!(world.run(&["install", "prodmq", "--install-operator", "--dry-run"]).output(), @r"
     $ mqctl install prodmq --install-operator --dry-run   [exit 0]
     test / rabbitmq / prodmq     install the RabbitMQ Cluster Operator
 
       1  changes   kubectl apply        https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml
                    + ClusterRoleBinding/operator, grants operator-role
                    + Deployment/operator, runs operator:2
+                   to accept only these objects, append #sha256=56217e794340cbf2ca7db805d3d75743a65a80e164c49479430805339a311cba to the manifest
       2  reads     the operator starts  up to 10m
 
     warning: the operator works in all namespaces, may read their Secrets, and stays after `delete`

@@ -32,7 +32,9 @@ fn secret(name: &str, arguments: &str) -> Value {
     assert!(output.status.success(), "{output:?}");
     let read = |file| objects::base64(&std::fs::read_to_string(folder.path().join(file)).unwrap());
     let data = json!({"tls.crt": read("own.crt"), "ca.crt": read("root.crt"), "tls.key": "CANARY"});
-    json!({"kind": "Secret", "metadata": {"name": name}, "data": data})
+    let mut secret = objects::of_mqctl("Secret", name);
+    secret["data"] = json!(data);
+    secret
 }
 
 pub fn store(world: &World, name: &str, arguments: &str) {

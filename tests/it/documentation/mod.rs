@@ -3,6 +3,7 @@
 mod commands;
 mod consistency;
 mod examples;
+mod guarantees;
 mod makefile;
 mod pages;
 mod pipelines;

@@ -163,16 +163,12 @@ fn rejected_requests_change_nothing() {
     let foreign = objects::named("Service", "prodmq-external");
     let world = World::installed();
     world.object("service.prodmq-external", &foreign);
-    for args in [&["expose", "prodmq", "--yes"][..], &["expose", "prodmq", "--remove", "--yes"]] {
-        let run = world.run(args).assert_exit(78);
-        run.assert_unchanged();
-        assert!(
-            run.stderr.contains(
-                "the Service `prodmq-external` already exists, and mqctl did not create it; nothing was changed"
-            ),
-            "{run}"
-        );
-    }
+    let run = world.run(&["expose", "prodmq", "--yes"]).assert_exit(78);
+    run.assert_unchanged();
+    let refusal = "`service/prodmq-external` already exists, and mqctl didn't create it";
+    assert!(run.stderr.contains(refusal), "{run}");
+    world.run(&["expose", "prodmq", "--remove", "--yes"]).assert_exit(0).assert_unchanged();
+
     let world = with_profile(World::with_secrets(), "{type: NodePort}");
     world.object("service.prodmq-external", &foreign);
     world.run(&["install", "prodmq", "--yes"]).assert_exit(78).assert_unchanged();

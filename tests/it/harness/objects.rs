@@ -71,6 +71,12 @@ pub fn named(kind: &str, name: &str) -> Value {
     json!({"kind": kind, "metadata": {"name": name}})
 }
 
+/// Like [`named`], for an object that mqctl has created.
+pub fn of_mqctl(kind: &str, name: &str) -> Value {
+    let labels = json!({"app.kubernetes.io/managed-by": "mqctl"});
+    json!({"kind": kind, "metadata": {"name": name, "labels": labels}})
+}
+
 /// Returns the Lease of an mqctl process on another computer, valid for this many seconds.
 pub fn foreign_lease(seconds: u64) -> Value {
     json!({

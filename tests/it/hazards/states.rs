@@ -118,7 +118,10 @@ pub(super) fn lease_of_another_process() -> Hazard {
     let cause = |world: &World| {
         let mut lease = objects::foreign_lease(45);
         world.object("lease.prodmq-mqctl", &lease);
-        world.object("pod.prodmq-mqctl-reader-1", &objects::named("Pod", "prodmq-mqctl-reader-1"));
+        world.object(
+            "pod.prodmq-mqctl-reader-1",
+            &objects::of_mqctl("Pod", "prodmq-mqctl-reader-1"),
+        );
 
         lease["metadata"]["resourceVersion"] = "8".into();
         world.respond("kubectl * json lease/prodmq-mqctl", 0, &lease.to_string(), "");

@@ -25,7 +25,9 @@ fn taken_over() -> World {
     };
     refer("cluster/statefulset.prodmq", "prodmq");
     refer("chart/statefulset.prodmq", MINE);
-    world.object("secret.prodmq", &json!({"kind": "Secret", "metadata": {"name": "prodmq"}}));
+    let metadata =
+        json!({"name": "prodmq", "annotations": {"meta.helm.sh/release-name": "prodmq"}});
+    world.object("secret.prodmq", &json!({"kind": "Secret", "metadata": metadata}));
     world.write("cluster/manifest", &stable().manifest("prodmq"));
     world.write("cluster/next", &json!({"manifest": stable().manifest(MINE)}).to_string());
     world

@@ -236,7 +236,7 @@ fn changes_ordered_pods_to_parallel() {
 #[test]
 fn starts_held_pods_together_with_the_others() {
     let world = refused_step();
-    world.object("configmap.prodmq-hold", &objects::named("ConfigMap", "prodmq-hold"));
+    world.object("configmap.prodmq-hold", &objects::of_mqctl("ConfigMap", "prodmq-hold"));
     world.run(&AUTO).assert_exit(0);
     is_repaired(&world);
 }
@@ -244,7 +244,8 @@ fn starts_held_pods_together_with_the_others() {
 #[test]
 fn next_run_completes_a_repair_after_a_failed_helper_pod() {
     let world = refused_step();
-    let failed = json!({"kind": "Pod", "metadata": {"name": "prodmq-mqctl-reader-2"}, "status": {"phase": "Failed"}});
+    let mut failed = objects::of_mqctl("Pod", "prodmq-mqctl-reader-2");
+    failed["status"] = json!({"phase": "Failed"});
     world.respond("kubectl * get * json pod/prodmq-mqctl-reader-2", 0, &failed.to_string(), "");
     let run = world.run(&[&AUTO[..], &["--no-helper-pods"]].concat()).assert_exit(1);
     let error: Vec<&str> =

@@ -1,6 +1,9 @@
-//! Someone who controls a namespace, a backup or a pull request must gain nothing when an
-//! administrator runs mqctl.
+//! What an attacker must not gain. `docs/security.md` names these tests.
 
+mod clients;
 mod journal;
+mod local;
+mod ownership;
+mod plans;
 mod untrusted_backups;
 mod untrusted_objects;

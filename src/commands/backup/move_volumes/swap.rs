@@ -59,11 +59,12 @@ pub(super) struct SwapVolumes {
 
 impl Task for SwapVolumes {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        let new = Kind::PersistentVolumeClaim.named(&new_name(&self.claim));
         vec![
             reserve(target, "VOLUME", &self.claim),
             kubectl::create(target, Kind::PersistentVolumeClaim, Vec::new()),
             delete(target, &self.claim),
-            delete(target, &new_name(&self.claim)),
+            delete(target, &new_name(&self.claim)).affecting(target, &[new]),
         ]
     }
 

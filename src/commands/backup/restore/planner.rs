@@ -145,7 +145,11 @@ impl Restore<'_> {
         let Release { target, names, .. } = self.release;
         let gate = recovery::start_gate_config_map(&names.start_gate, target, &names.pods);
         let step = Step::changes("close the start gate", "so that no empty broker accepts clients")
-            .run(kubectl::apply(target, Kind::ConfigMap, vec![StdinPart::Text(gate.to_string())]))
+            .run(kubectl::apply(
+                target,
+                &[Kind::ConfigMap.named(&names.start_gate)],
+                vec![StdinPart::Text(gate.to_string())],
+            ))
             .done("start gate closed");
         self.has_start_gate().then_some(step)
     }
@@ -229,9 +233,17 @@ impl Restore<'_> {
 #[derive(Debug)]
 struct CreateHelperPods(Release);
 
+impl CreateHelperPods {
+    fn apply(&self, manifest: Vec<StdinPart>) -> Op {
+        let Release { target, names, .. } = &self.0;
+        let pods: Vec<_> = names.volume_readers.iter().map(|pod| Kind::Pod.named(pod)).collect();
+        kubectl::apply(target, &pods, manifest)
+    }
+}
+
 impl Task for CreateHelperPods {
-    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![kubectl::apply(target, Kind::Pod, Vec::new())]
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.apply(Vec::new())]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -245,8 +257,7 @@ impl Task for CreateHelperPods {
             .map(|ordinal| volumes.helper_pod(ordinal, true))
             .collect();
         let list = json!({"apiVersion": "v1", "kind": "List", "items": pods});
-        let apply =
-            kubectl::apply(&release.target, Kind::Pod, vec![StdinPart::Text(list.to_string())]);
+        let apply = self.apply(vec![StdinPart::Text(list.to_string())]);
         run.require(apply.command()).map(drop)
     }
 }

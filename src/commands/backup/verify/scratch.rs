@@ -8,7 +8,6 @@ use crate::commands::backup::manifest::{BrokerCopy, Manifest, SCRATCH_FOLDER};
 use crate::commands::backup::volumes::LONGEST_COPY;
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
-use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::profile::Release;
@@ -63,7 +62,8 @@ pub(super) fn create_pods(release: &Release, manifest: &Manifest, pull_secrets: 
     }
 
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-    kubectl::apply(&release.target, Kind::Pod, vec![StdinPart::hidden("objects", list.to_string())])
+    // The plan has just created the namespace, so no object in it can have another owner.
+    kubectl::apply(&release.target, &[], vec![StdinPart::hidden("objects", list.to_string())])
 }
 
 fn claim(release: &Release, copy: &BrokerCopy) -> Value {

@@ -119,7 +119,7 @@ pub(super) struct IssueCertificate {
 
 impl Task for IssueCertificate {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![kubectl::apply(target, Kind::Secret, Vec::new())]
+        vec![kubectl::apply(target, &[Kind::Secret.named(&self.secret)], Vec::new())]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -141,7 +141,9 @@ impl Task for IssueCertificate {
             "hosts": hosts,
         });
         let manifest = render_secret(run, &self.secret, values)?;
-        run.require(kubectl::apply(target, Kind::Secret, manifest).command())?;
+        run.require(
+            kubectl::apply(target, &[Kind::Secret.named(&self.secret)], manifest).command(),
+        )?;
         Ok(())
     }
 }

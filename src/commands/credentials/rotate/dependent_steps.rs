@@ -84,7 +84,7 @@ fn update(copy: &PasswordCopy, release: &Release, content: &str) -> Step {
 
     let detail = format!("`{key}` gets the new password, for applications");
     Step::changes(format!("Secret {secret}"), detail)
-        .run(kubectl::patch_secret(&release.target, secret, patch))
+        .run(kubectl::patch_secret(&release.target, secret, patch).or_of_chart())
         .done(format!("Secret {secret} has the new password in `{key}`"))
 }
 

@@ -4,6 +4,7 @@ use crate::engine::operator::DisownClaims;
 use crate::engine::{Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::helm::privileges;
 use crate::kube::kubectl;
 use crate::profile::{Profile, Release};
 use crate::release::ownership::{ConflictingObject, Conflicts, Owner};
@@ -72,6 +73,10 @@ pub(crate) fn plan(
         ]);
     }
     step = step.run(kubectl::reclaim_fields(target, conflicts.desired.clone()));
+
+    // These objects change before Helm runs, so the review of the chart would come too late.
+    let desired = [serde_json::from_str(&conflicts.desired).unwrap_or_default()];
+    step.privileges.extend(privileges::in_objects(&desired, &target.namespace));
 
     Plan {
         summary: "adopt existing objects; the change itself is planned after that".to_owned(),

@@ -48,7 +48,7 @@ pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>,
     } else if is_rollback_harmful {
         let detail = format!("{cause}; keeps all other objects");
         Step::changes("delete the Helm release record", detail)
-            .run(kubectl::delete(target, &[helm::record_name(target, revision)]))
+            .run(kubectl::delete(target, &[helm::record_name(target, revision)]).or_of_chart())
             .done("Helm release record deleted")
     } else {
         let detail = format!(

@@ -61,6 +61,7 @@ fn repair(release: &Release, unusable: &UnusableRecord, served: &ServedApis) -> 
     let target = &release.target;
     let record = &unusable.record;
     let copy = record.copy(target, &release.names.lease);
+    let copy_name = Kind::Secret.named(&copy.name);
     let manifest = removed_apis::migrate(record.manifest(), served);
     let repaired = record.repaired(&manifest, unusable.status.unwrap_or(record.status()));
 
@@ -73,7 +74,7 @@ fn repair(release: &Release, unusable: &UnusableRecord, served: &ServedApis) -> 
     Step::changes(&title, format!("keeps a copy in Secret {}", copy.name))
         .notes(notes)
         .done(format!("{title}; copy in Secret {}", copy.name))
-        .run(kubectl::apply(target, Kind::Secret, vec![StdinPart::Source(Arc::new(copy))]))
+        .run(kubectl::apply(target, &[copy_name], vec![StdinPart::Source(Arc::new(copy))]))
         .run(record_secrets::replace(target, repaired))
 }
 

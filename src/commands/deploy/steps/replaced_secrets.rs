@@ -95,7 +95,8 @@ pub(crate) fn keep_these(secrets: &[String], release: &Release) -> Option<Step> 
     let mut step =
         Step::changes(format!("keep {title}"), "for pods that restart before the rollout");
     for secret in secrets {
-        step = step.run(kubectl::annotate_secret(&release.target, secret, RESOURCE_POLICY, "keep"));
+        let keep = kubectl::annotate_secret(&release.target, secret, RESOURCE_POLICY, "keep");
+        step = step.run(keep.or_of_chart());
     }
 
     // The run that finishes an interrupted upgrade has to delete them.
@@ -131,7 +132,7 @@ pub(crate) fn delete_secrets(mut secrets: Vec<String>, release: &Release) -> Opt
     let objects: Vec<_> = secrets.iter().map(|secret| Kind::Secret.named(secret)).collect();
     let title = format!("Secret {}", secrets.join(", "));
     let step = Step::changes(format!("delete {title}"), "the chart's own; no pod uses it any more")
-        .run(kubectl::delete(target, &objects))
+        .run(kubectl::delete(target, &objects).or_of_chart())
         .record(target, |journal| journal.replaced_secrets.clear())
         .done(format!("{title} deleted"));
     Some(step)

@@ -75,7 +75,8 @@ pub(crate) fn write_secret(
     });
 
     let stdin = vec![StdinPart::hidden(&title, manifest.to_string())];
-    Some(step.run(kubectl::apply(target, Kind::Secret, stdin)).done(format!("{title} written")))
+    let apply = kubectl::apply(target, &[Kind::Secret.named(&names.secret_values)], stdin);
+    Some(step.run(apply).done(format!("{title} written")))
 }
 
 /// Writes the secret values of an imported release to the secrets file.

@@ -53,14 +53,18 @@ fn write_secret(
     let manifest = vec![StdinPart::hidden("passwords of the users", secret.to_string())];
 
     // `create` fails if another mqctl process has stored its own passwords meanwhile.
-    let write = if state.user_passwords.is_some() { kubectl::apply } else { kubectl::create };
+    let write = if state.user_passwords.is_some() {
+        kubectl::apply(target, &[Kind::Secret.named(&names.user_passwords)], manifest)
+    } else {
+        kubectl::create(target, Kind::Secret, manifest)
+    };
     let effects =
         passwords.unstored.iter().map(|(user, origin)| format!("+ password of `{user}`: {origin}"));
 
     let title = format!("Secret {}", names.user_passwords);
     let step = Step::changes(&title, "outside the release")
         .effects(effects.collect())
-        .run(write(target, Kind::Secret, manifest))
+        .run(write)
         .done(format!("{title} written"));
     Some(step)
 }

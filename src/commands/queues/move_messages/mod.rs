@@ -16,8 +16,10 @@ use crate::release::permissions::IMPORT_PERMISSIONS;
 use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::units::count;
+use crate::text::printable::one_line;
 use task::MoveMessages;
 
+mod origins;
 mod task;
 
 /// Move messages to another queue, or dead letters back to their origin
@@ -63,24 +65,31 @@ pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
         let candidates = Candidates::fetch(context, &release, &state, &names)?;
         let source = candidates.select(queue, vhost.as_deref())?;
         let target = args.to.as_ref().map(|to| candidates.select(to, Some(&source.name.vhost)));
-        plan(&release, &state, &source, target.transpose()?.as_ref(), args.limit)
+        let target = target.transpose()?;
+
+        // Without a fixed number, dead letters that fail again would keep the move going forever.
+        let total = source.depth.ready.min(args.limit.unwrap_or(u64::MAX));
+        let mut origins = Vec::new();
+        if args.to_origin && total > 0 {
+            origins = origins::fetch(context, &release, &source, total)?;
+        }
+        plan(&release, &state, &source, target.as_ref(), origins, total)
     };
     context.run_renewable_plan(&prepare()?, &mut SecretStore::default(), Some(&prepare))
 }
 
-/// Without a `target`, each message goes to its origin.
+/// Without a `target`, each message goes to its origin, which must be one of `origins`.
 fn plan(
     release: &Release,
     state: &ClusterState,
     source: &LiveQueue,
     target: Option<&LiveQueue>,
-    limit: Option<u64>,
+    origins: Vec<String>,
+    total: u64,
 ) -> Result<Plan> {
-    // Without a fixed number, dead letters that fail again would keep the move going forever.
-    let total = source.depth.ready.min(limit.unwrap_or(u64::MAX));
     let mut steps = Vec::new();
     if total > 0 {
-        steps.push(step(&release.profile.name, source, target, total)?);
+        steps.push(step(&release.profile.name, source, target, origins, total)?);
     }
 
     Ok(Plan {
@@ -90,10 +99,17 @@ fn plan(
     })
 }
 
-fn step(profile: &str, source: &LiveQueue, target: Option<&LiveQueue>, total: u64) -> Result<Step> {
+fn step(
+    profile: &str,
+    source: &LiveQueue,
+    target: Option<&LiveQueue>,
+    origins: Vec<String>,
+    total: u64,
+) -> Result<Step> {
     let to = target.map_or("the queues of origin".to_owned(), |target| target.name.to_string());
     let mut effects =
         vec![format!("moves {} from {} to {to}", count(total, "message"), source.name)];
+    effects.extend(origins.iter().map(|origin| format!("may deliver to `{}`", one_line(origin))));
     if source.depth.consumers > 0 {
         effects.push("the consumers of the queue keep their messages, and may get more".to_owned());
     }
@@ -122,6 +138,7 @@ fn step(profile: &str, source: &LiveQueue, target: Option<&LiveQueue>, total: u6
         pod: source.pod.clone(),
         source: source.name.clone(),
         to: target.map(|target| target.name.name.clone()),
+        origins,
         total,
     };
     Ok(Step::new(impact, "move the messages", "each leaves once its target has confirmed it")

@@ -33,6 +33,8 @@ pub(super) struct MoveMessages {
     pub(super) source: QueueName,
     /// `None` for the origin of each message.
     pub(super) to: Option<String>,
+    /// The origins that the plan has named.
+    pub(super) origins: Vec<String>,
     pub(super) total: u64,
 }
 
@@ -67,6 +69,9 @@ impl Task for MoveMessages {
 impl MoveMessages {
     fn op(&self, target: &Target, limit: u64, memory_baseline: Option<u64>) -> Op {
         let mut input = json!({"queue": self.source, "to": self.to, "limit": limit});
+        if self.to.is_none() {
+            input["origins"] = json!(self.origins);
+        }
         if let Some(bytes) = memory_baseline {
             input["memoryBaseline"] = bytes.into();
         }
@@ -95,6 +100,10 @@ impl MoveMessages {
             Cause::Silent => format!("{queue} does not answer"),
             Cause::Withheld => format!("{queue} delivers only to its other consumers"),
             Cause::NoOrigin => "the next message is no dead letter of another queue".to_owned(),
+            Cause::Forged => format!(
+                "the next message names {queue} as its origin, but can't be a dead letter of a queue \
+                 in the plan"
+            ),
             Cause::Fleeting => {
                 format!("the origin {queue} is temporary, or deletes expired messages")
             }
@@ -114,7 +123,7 @@ impl MoveMessages {
                 .command("move", &self.profile, &[&format!("--to={}", obstacle.queue)])
                 .comment("sends all messages there, if you accept that"),
             Cause::Full => MAKE_ROOM.into(),
-            Cause::NoOrigin | Cause::Missing | Cause::Unsupported => self
+            Cause::NoOrigin | Cause::Forged | Cause::Missing | Cause::Unsupported => self
                 .source
                 .command("move", &self.profile, &["--to=QUEUE", "--limit=1"])
                 .comment("sets that message aside"),

@@ -117,8 +117,12 @@ impl Recovery<'_> {
 
         // A helper pod that an earlier run has left would not run again.
         step = step.run(delete.clone());
-        for (_, manifest) in &helpers {
-            step = step.run(kubectl::apply(self.target, Kind::Pod, vec![manifest.clone()]));
+        for (name, manifest) in &helpers {
+            step = step.run(kubectl::apply(
+                self.target,
+                &[Kind::Pod.named(name)],
+                vec![manifest.clone()],
+            ));
         }
         for (name, _) in helpers {
             step = step.wait(Condition::Completed(name.to_owned(), timeout));

@@ -134,7 +134,11 @@ impl Recovery<'_> {
 
     pub(super) fn close_start_gate(&self, pods: &[String]) -> Op {
         let object = recovery::start_gate_config_map(&self.names.start_gate, self.target, pods);
-        kubectl::apply(self.target, Kind::ConfigMap, vec![StdinPart::Text(object.to_string())])
+        kubectl::apply(
+            self.target,
+            &[Kind::ConfigMap.named(&self.names.start_gate)],
+            vec![StdinPart::Text(object.to_string())],
+        )
     }
 
     /// Adds the deletion of pods that have already started, so that their successors stop at the

@@ -42,6 +42,10 @@ fn save(release: &Release, readings: &SavedReadings, impact: Impact, detail: &st
     let name = &release.names.evidence;
     let manifest = readings.object(name, release.name()).to_string();
     Step::new(impact, format!("ConfigMap {name}"), detail)
-        .run(kubectl::apply(&release.target, Kind::ConfigMap, vec![StdinPart::Text(manifest)]))
+        .run(kubectl::apply(
+            &release.target,
+            &[Kind::ConfigMap.named(name)],
+            vec![StdinPart::Text(manifest)],
+        ))
         .done(format!("evidence saved in ConfigMap {name}"))
 }

@@ -32,7 +32,11 @@ impl Recovery<'_> {
         let mut step = Step::changes(format!("restore {title}"), "pods cannot start without it")
             .done(format!("{title} restored"));
         for secret in missing {
-            step = step.run(kubectl::apply(self.target, Kind::Secret, self.secret_named(secret)));
+            step = step.run(kubectl::apply(
+                self.target,
+                &[Kind::Secret.named(secret)],
+                self.secret_named(secret),
+            ));
         }
         if let Some(note) = self.note_restored_secrets() {
             step.actions.extend(note.actions);

@@ -199,7 +199,10 @@ impl Recovery<'_> {
 
         let detail = format!("of the interrupted revision {revision}; no other object is changed");
         let step = Step::changes("delete Helm's record", detail)
-            .run(kubectl::delete(self.target, &[helm::record_name(self.target, revision)]))
+            .run(
+                kubectl::delete(self.target, &[helm::record_name(self.target, revision)])
+                    .or_of_chart(),
+            )
             .done(format!("Helm's record of revision {revision} deleted"));
         Some(step)
     }

@@ -1,0 +1,258 @@
+//! Adds the hooks and the privileges of a chart to every plan that runs Helm, whichever command has
+//! made it.
+//!
+//! A plan may be posted on a pull request, and a chart can put an encoded secret into any name. So
+//! all text that it shows is rendered from placeholders, and without a `lookup` in the cluster.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::hooks::{fetch_revision, helm_target, read};
+use super::{Action, LocalChange, Plan, Step};
+use crate::chart;
+use crate::context::Context;
+use crate::helm::hooks::{self, Hook, Operation, RevisionHooks};
+use crate::helm::privileges::{self, Privilege, PrivilegeKind};
+use crate::helm::{self, ChartSource};
+use crate::kube::objects;
+use crate::kube::op::{Effect, Op};
+use crate::kube::target::Target;
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretStore;
+use crate::system::yaml;
+
+const UNKNOWN: &str = "may run Helm hooks: Helm could not list them, or the chart's objects";
+
+/// What one operation of Helm does that a reviewer must see.
+struct Review {
+    operation: Operation,
+    hooks: Vec<Hook>,
+    /// Hooks are created anew each time, so their privileges are always new.
+    of_hooks: BTreeSet<Privilege>,
+    of_objects: BTreeSet<Privilege>,
+}
+
+impl Review {
+    fn new(operation: Operation, hooks: &[Value], manifest: &str, target: &Target) -> Self {
+        let mut running = hooks.to_vec();
+        running.retain(|hook| !operation.events_of(hook).is_empty());
+
+        // The line of a hook names its images already.
+        let mut of_hooks = privileges::in_objects(&running, &target.namespace);
+        of_hooks.retain(|privilege| privilege.kind != PrivilegeKind::Image);
+
+        let of_objects = privileges::in_manifest(manifest, &target.namespace);
+        Self { operation, hooks: operation.hooks(&running), of_hooks, of_objects }
+    }
+
+    fn of_revision(operation: Operation, revision: &RevisionHooks, target: &Target) -> Self {
+        Self::new(operation, &revision.objects, &revision.manifest, target)
+    }
+
+    /// Compares with a rendering that has seen secrets, and of which no text may be shown.
+    fn warn_unless_covering(&mut self, real: Option<&Self>) {
+        let covers = real.is_some_and(|real| {
+            real.hooks.iter().all(|hook| self.hooks.contains(hook))
+                && real.of_hooks.is_subset(&self.of_hooks)
+                && real.of_objects.is_subset(&self.of_objects)
+        });
+        if !covers {
+            let why = "has other hooks or privileges with the real secrets, which can't be shown";
+            self.of_hooks.insert(Privilege::unknown(why));
+        }
+    }
+}
+
+pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) -> Result<()> {
+    let mut is_uninstalled = false;
+    // An upgrade across versions deploys the same objects several times.
+    let mut shown = BTreeSet::new();
+
+    for step in &mut plan.steps {
+        for action in step.actions.clone() {
+            let Action::Do(op) = action else { continue };
+            let Some(target) = &helm_target(&op, &plan.target) else { continue };
+
+            let review = match op.effect() {
+                Effect::Uninstalls { .. } => {
+                    is_uninstalled = true;
+                    review_uninstall(context, target, step)?
+                }
+                Effect::RollsBack { .. } => review_rollback(context, target)?,
+                Effect::Deploys { .. } if step.has_default_chart => continue,
+                Effect::Deploys { chart, version, .. } => {
+                    let deployment = Deployment {
+                        context,
+                        target,
+                        chart: ChartSource { reference: chart.clone(), version: version.clone() },
+                        values: helm::with_placeholders(op.command()).stdin.0,
+                        is_builtin: extract_builtin_chart(step)?,
+                    };
+                    deployment.review(is_uninstalled, with_secret_values(&op, secrets))?
+                }
+                Effect::Isolated
+                | Effect::ChangesStatefulSet
+                | Effect::StopsLastBroker
+                | Effect::RecreatesClaim => continue,
+            };
+
+            let Some(mut review) = review else {
+                step.effects.push(UNKNOWN.to_owned());
+                continue;
+            };
+            review.of_objects.retain(|privilege| shown.insert(privilege.clone()));
+            step.hooks.extend(review.hooks);
+            step.privileges.extend(review.of_hooks.into_iter().chain(review.of_objects));
+        }
+    }
+    Ok(())
+}
+
+/// Writes the built-in chart to the cache, if the step deploys it. Returns whether it does.
+fn extract_builtin_chart(step: &Step) -> Result<bool> {
+    for action in &step.actions {
+        if let Action::Local(LocalChange::ExtractChart(builtin, folder)) = action {
+            chart::extract(*builtin, folder)?;
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Helm deletes whatever its record lists, and the record is only a Secret in the namespace.
+fn review_uninstall(context: &Context, target: &Target, step: &mut Step) -> Result<Option<Review>> {
+    let Some(last) = fetch_revision(context, target, None)? else { return Ok(None) };
+    let mut review = Review::of_revision(Operation::Delete, &last, target);
+
+    for privilege in std::mem::take(&mut review.of_objects) {
+        if privilege.is_outside_namespace() {
+            step.effects.push(format!("deletes an object outside the namespace: {privilege}"));
+        }
+    }
+    Ok(Some(review))
+}
+
+/// A rollback applies the revision that it returns to, and runs its hooks. No profile vouches for
+/// that record, so all of its privileges count.
+fn review_rollback(context: &Context, target: &Target) -> Result<Option<Review>> {
+    let last = fetch_revision(context, target, None)?;
+    let Some(number) = last.and_then(|last| last.revision?.checked_sub(1)) else {
+        return Ok(None);
+    };
+
+    let previous = fetch_revision(context, target, Some(number))?;
+    Ok(previous.map(|previous| Review::of_revision(Operation::Rollback, &previous, target)))
+}
+
+/// The real values, if they contain secret values of the chart. Those come from a Secret in the
+/// namespace, and one of them can be a whole object.
+fn with_secret_values(upgrade: &Op, secrets: &SecretStore) -> Option<Vec<StdinPart>> {
+    if secrets.values.is_empty() {
+        return None;
+    }
+
+    let filled = upgrade.command().stdin.fill(secrets).ok()?;
+    let values = String::from_utf8_lossy(&filled).into_owned();
+    Some(vec![StdinPart::hidden("values with secrets", values)])
+}
+
+/// A call of `helm upgrade --install`, with placeholders in its values.
+struct Deployment<'a> {
+    context: &'a Context,
+    target: &'a Target,
+    chart: ChartSource,
+    values: Vec<StdinPart>,
+    is_builtin: bool,
+}
+
+impl Deployment<'_> {
+    /// `is_uninstalled` says whether an earlier step removes the release.
+    fn review(
+        &self,
+        is_uninstalled: bool,
+        real_values: Option<Vec<StdinPart>>,
+    ) -> Result<Option<Review>> {
+        let Some(mut review) = self.render(is_uninstalled)? else { return Ok(None) };
+
+        if let Some(values) = real_values {
+            let real =
+                Self { values, chart: self.chart.clone(), ..*self }.render(is_uninstalled)?;
+            review.warn_unless_covering(real.as_ref());
+        }
+
+        if review.operation == Operation::Install {
+            review.of_objects.extend(self.fetch_crd_privileges()?);
+        } else if !review.of_objects.is_empty() {
+            // If Helm can't read the deployed manifest, everything counts as new.
+            let deployed = read(self.context, &helm::manifest(self.target))?;
+            let deployed = privileges::in_manifest(&deployed.stdout, &self.target.namespace);
+            review.of_objects.retain(|privilege| !privilege.is_among(&deployed));
+        }
+        Ok(Some(review))
+    }
+
+    fn render(&self, is_uninstalled: bool) -> Result<Option<Review>> {
+        if is_uninstalled {
+            return self.render_offline(Operation::Install, &[]);
+        }
+
+        let dry_run = helm::dry_run(self.target, &self.chart, self.values.clone());
+        let reply = read(self.context, &dry_run)?;
+
+        if let Some(next) = RevisionHooks::parse(&reply) {
+            let operation =
+                if next.revision == Some(1) { Operation::Install } else { Operation::Upgrade };
+            return Ok(Some(Review::of_revision(operation, &next, self.target)));
+        }
+        if !helm::needs_server_lookup(&reply) {
+            // Helm refuses a dry run while the release is pending, which an earlier step ends.
+            return self.render_offline(Operation::Upgrade, &["--is-upgrade"]);
+        }
+
+        // The chart renders an upgrade only if it may read Secrets.
+        let Some(mut review) = self.render_offline(Operation::Upgrade, &[])? else {
+            return Ok(None);
+        };
+        let reply = read(self.context, &helm::with_server_lookup(dry_run))?;
+        let real = RevisionHooks::parse(&reply)
+            .map(|next| Review::of_revision(Operation::Upgrade, &next, self.target));
+        review.warn_unless_covering(real.as_ref());
+        Ok(Some(review))
+    }
+
+    fn render_offline(&self, operation: Operation, flags: &[&str]) -> Result<Option<Review>> {
+        let Some(manifest) = self.template(flags)? else { return Ok(None) };
+
+        // `helm template` prints the hooks among the other objects.
+        let (hooks, others): (Vec<Value>, Vec<Value>) = yaml::parse_documents(&manifest)
+            .into_iter()
+            .partition(|object| objects::annotation(object, hooks::ANNOTATION).is_some());
+
+        let mut review = Review::new(operation, &hooks, "", self.target);
+        review.of_objects = privileges::in_objects(&others, &self.target.namespace);
+        review.of_objects.extend(privileges::if_ambiguous(&manifest));
+        Ok(Some(review))
+    }
+
+    /// Helm installs whatever is in a chart's `crds` folder, and leaves it out of the manifest.
+    fn fetch_crd_privileges(&self) -> Result<BTreeSet<Privilege>> {
+        if self.is_builtin {
+            return Ok(BTreeSet::new());
+        }
+
+        Ok(match self.template(&["--include-crds", "--no-hooks"])? {
+            Some(manifest) => privileges::in_manifest(&manifest, &self.target.namespace),
+            None => [Privilege::unknown("may install CRDs: Helm could not list them")].into(),
+        })
+    }
+
+    fn template(&self, flags: &[&str]) -> Result<Option<String>> {
+        let mut template = helm::template(self.target, &self.chart, self.values.clone());
+        template.args.extend(flags.iter().map(|&flag| flag.to_owned()));
+
+        let reply = read(self.context, &template)?;
+        Ok(reply.success().then(|| reply.stdout.to_string()))
+    }
+}

@@ -1,0 +1,98 @@
+//! Keeps every plan from overwriting or deleting an object that isn't mqctl's. Each operation names
+//! the objects that it affects, so no planner has to remember this check.
+
+use anyhow::Result;
+
+use super::{Action, Plan, Step};
+use crate::context::Context;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::owner::{Affected, MANAGED_BY, Owners};
+use crate::kube::target::INSTANCE;
+use crate::release::readable::require_whole;
+use crate::system::secret::SecretStore;
+use crate::text::printable::one_line;
+
+/// Returns the plan without the deletions of other people's objects, which would otherwise keep a
+/// release from ever being removed.
+///
+/// # Errors
+/// The plan would change such an object, or mqctl can't read an object to find its owner.
+pub(super) fn protect_others(context: &Context, plan: &Plan) -> Result<Plan> {
+    let mut plan = plan.clone();
+    fetch_unknown_owners(context, &mut plan)?;
+
+    for step in &mut plan.steps {
+        skip_foreign_deletions(step, &plan.owners);
+    }
+
+    match affected_by(&plan).iter().find(|affected| plan.owners.allow(affected) != Some(true)) {
+        Some(foreign) => Err(refusal(foreign).into()),
+        None => Ok(plan),
+    }
+}
+
+fn affected_by(plan: &Plan) -> Vec<Affected> {
+    plan.ops().flat_map(|op| op.affected().to_vec()).collect()
+}
+
+/// Reads the objects that the observation of the release hasn't covered. Most plans have none.
+fn fetch_unknown_owners(context: &Context, plan: &mut Plan) -> Result<()> {
+    let mut unknown = affected_by(plan);
+    unknown.retain(|affected| plan.owners.allow(affected).is_none());
+
+    for together in unknown.chunk_by(|a, b| a.target.namespace == b.target.namespace) {
+        let target = &together[0].target;
+        let mut names: Vec<String> = together.iter().map(|it| it.object.to_string()).collect();
+        names.sort();
+        names.dedup();
+
+        let get = kubectl::get(target, &names);
+        let reply = context.tools.run(&get, &SecretStore::default())?;
+        context.stop_if_interrupted()?;
+        if !reply.success() {
+            return Err(kubectl::from_output("kubectl get", &reply).into());
+        }
+        require_whole(&reply)?;
+        plan.owners.note(target, &get, &reply);
+    }
+    Ok(())
+}
+
+fn skip_foreign_deletions(step: &mut Step, owners: &Owners) {
+    let mut kept = Vec::new();
+    step.actions.retain_mut(|action| {
+        let (Action::Do(op) | Action::Try(op)) = action else { return true };
+        let spared = op.spare(|affected| owners.allow(affected) == Some(false));
+        let has_nothing_left = !spared.is_empty() && !op.names_objects();
+
+        kept.extend(spared.iter().map(|object| one_line(&object.to_string())));
+        !has_nothing_left
+    });
+    if kept.is_empty() {
+        return;
+    }
+
+    kept.dedup();
+    step.effects.extend(kept.iter().map(|name| format!("keeps {name}, which isn't mqctl's")));
+    step.done = format!("{}, except for {}", step.done, kept.join(", "));
+}
+
+fn refusal(foreign: &Affected) -> Failure {
+    let Affected { target, object, .. } = foreign;
+    let name = object.to_string();
+    let message = format!(
+        "`{}` already exists, and mqctl didn't create it for `{}`",
+        one_line(&name),
+        target.release
+    );
+
+    let show = target.kubectl(&["get", &name, "--show-labels"]);
+    let labels = [format!("{MANAGED_BY}=mqctl"), format!("{INSTANCE}={}", target.release)];
+    let hand_over = target.kubectl(&["label", &name, "--overwrite"]).args(&labels);
+    Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(show.comment("rename or remove it first"))
+        .hint(hand_over.comment("or let mqctl overwrite and delete it"))
+        .code(ErrorCode::Ownership)
+}

@@ -1,0 +1,336 @@
+//! Finds what a reviewer must know about rendered objects: anything that reaches beyond an ordinary
+//! broker in its own namespace.
+//!
+//! A profile or a chart may come from a pull request or a backup, and Helm applies it with the
+//! permissions of whoever runs mqctl. This module reads plain JSON instead of typed objects, so that
+//! an unknown kind or a field of an unexpected type can't hide anything.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::manifest_diff::object_name;
+use crate::kube::objects;
+use crate::system::{digest, yaml};
+use crate::text::printable::one_line;
+
+/// The RabbitMQ images that the built-in chart and the known charts use by default.
+const BROKER_IMAGES: [&str; 3] = ["rabbitmq", "bitnami/rabbitmq", "bitnamilegacy/rabbitmq"];
+
+/// The init containers in which the charts of groundhog2k and `CloudPirates` run `busybox`.
+const BUSYBOX_CONTAINERS: [&str; 2] = ["rabbitmq-init", "init-erlang-cookie"];
+
+/// What peer discovery needs. The known charts grant nothing else.
+const DISCOVERY_RESOURCES: [&str; 3] = ["endpoints", "endpointslices", "events"];
+
+/// The namespaced kinds that charts commonly have.
+const ORDINARY_KINDS: &str = "\
+    Certificate ConfigMap CronJob DaemonSet Deployment HTTPRoute HorizontalPodAutoscaler Ingress \
+    Issuer Job NetworkPolicy PersistentVolumeClaim Pod PodDisruptionBudget PodMonitor \
+    PrometheusRule RabbitmqCluster Role RoleBinding Route Secret Service ServiceAccount \
+    ServiceMonitor StatefulSet";
+
+/// The cluster-wide kinds whose names don't begin with `Cluster`.
+const CLUSTER_WIDE_KINDS: &str = "\
+    APIService CSIDriver CertificateSigningRequest CustomResourceDefinition IngressClass \
+    MutatingWebhookConfiguration Namespace Node PersistentVolume PodSecurityPolicy PriorityClass \
+    RuntimeClass StorageClass ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding \
+    ValidatingWebhookConfiguration";
+
+/// Fields in which users choose the keys. `image` means nothing there, and its value may be secret.
+const FREE_FORM_FIELDS: [&str; 7] =
+    ["metadata", "data", "stringData", "binaryData", "selector", "matchLabels", "nodeSelector"];
+
+/// Something about one object that the user should see before agreeing to a plan.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Privilege {
+    /// Kind and name, such as `StatefulSet/prodmq`.
+    pub object: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub container: Option<String>,
+    #[serde(rename = "type")]
+    pub kind: PrivilegeKind,
+    /// The rest of a sentence about the object or the container, such as `runs as root`.
+    pub detail: String,
+    /// Identifies who or what gets the privilege. A new command in a privileged container, or a new
+    /// subject in a binding, makes it a new privilege.
+    #[serde(skip)]
+    holder: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PrivilegeKind {
+    Image,
+    Privileged,
+    Capabilities,
+    Root,
+    HostAccess,
+    HostPath,
+    Permissions,
+    ClusterWide,
+    OtherNamespace,
+    /// mqctl can't tell what the object or the manifest does.
+    Unknown,
+}
+
+impl Privilege {
+    /// Stands for objects that mqctl couldn't review. `why` continues "the chart …".
+    pub(crate) fn unknown(why: &str) -> Self {
+        Self {
+            object: "the chart".to_owned(),
+            container: None,
+            kind: PrivilegeKind::Unknown,
+            detail: why.to_owned(),
+            holder: String::new(),
+        }
+    }
+
+    pub(crate) fn is_outside_namespace(&self) -> bool {
+        matches!(self.kind, PrivilegeKind::ClusterWide | PrivilegeKind::OtherNamespace)
+    }
+
+    /// Whether the release has this privilege already. Another tag of an image isn't new, but what
+    /// mqctl couldn't review always is.
+    pub(crate) fn is_among(&self, deployed: &BTreeSet<Self>) -> bool {
+        if self.kind == PrivilegeKind::Image {
+            return deployed.iter().any(|old| old.kind == self.kind && old.holder == self.holder);
+        }
+        *self != unreadable() && deployed.contains(self)
+    }
+}
+
+impl fmt::Display for Privilege {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { object, detail, .. } = self;
+        let sentence = match &self.container {
+            Some(container) => format!("container `{container}` of {object} {detail}"),
+            None => format!("{object} {detail}"),
+        };
+        // The chart chooses these names, so they must not begin a line of their own.
+        f.write_str(&one_line(&sentence))
+    }
+}
+
+/// The privileges in a manifest that Helm has rendered for this namespace.
+pub(crate) fn in_manifest(manifest: &str, namespace: &str) -> BTreeSet<Privilege> {
+    let mut privileges = in_objects(&yaml::parse_documents(manifest), namespace);
+    privileges.extend(if_ambiguous(manifest));
+    privileges
+}
+
+/// A warning if Helm may find objects or fields in the manifest that mqctl doesn't.
+pub(crate) fn if_ambiguous(manifest: &str) -> Option<Privilege> {
+    (!yaml::is_unambiguous(manifest)).then(unreadable)
+}
+
+fn unreadable() -> Privilege {
+    Privilege::unknown("renders YAML that mqctl can't review, so this list may be incomplete")
+}
+
+/// The privileges of objects that are applied in this namespace.
+pub(crate) fn in_objects(objects: &[Value], namespace: &str) -> BTreeSet<Privilege> {
+    let mut privileges = BTreeSet::new();
+    for object in objects {
+        // Kubernetes takes anything with `items` for a list of objects.
+        if let Some(items) = object["items"].as_array() {
+            privileges.extend(in_objects(items, namespace));
+            continue;
+        }
+
+        let mut review = Review { object, privileges: &mut privileges };
+        review.check_scope(namespace);
+        review.check_permissions();
+
+        // The schema of a resource may describe a pod, but it runs none.
+        if objects::kind(object) != "CustomResourceDefinition" {
+            review.check_fields(object, None);
+        }
+    }
+    privileges
+}
+
+/// Collects the privileges of one object.
+struct Review<'a> {
+    object: &'a Value,
+    privileges: &'a mut BTreeSet<Privilege>,
+}
+
+impl Review<'_> {
+    fn check_scope(&mut self, own_namespace: &str) {
+        let kind = objects::kind(self.object);
+        let is_among = |kinds: &str| kinds.split(' ').any(|listed| listed == kind);
+        let namespace = &self.object["metadata"]["namespace"];
+
+        if kind.starts_with("Cluster") || is_among(CLUSTER_WIDE_KINDS) {
+            self.add_for_object(PrivilegeKind::ClusterWide, "is cluster-wide".to_owned());
+        } else if !namespace.is_null() && namespace != "" && namespace != own_namespace {
+            let detail = format!("is in another namespace, `{}`", as_text(namespace));
+            self.add_for_object(PrivilegeKind::OtherNamespace, detail);
+        } else if !is_among(ORDINARY_KINDS) {
+            let detail = "has a kind that mqctl doesn't know, and may be cluster-wide".to_owned();
+            self.add_for_object(PrivilegeKind::Unknown, detail);
+        }
+    }
+
+    fn check_permissions(&mut self) {
+        let role = &self.object["roleRef"];
+        if role["kind"] == "ClusterRole" {
+            let subjects: Vec<String> = elements(&self.object["subjects"]).map(subject).collect();
+            let detail = format!(
+                "grants ClusterRole `{}` to {}",
+                as_text(&role["name"]),
+                subjects.join(", ")
+            );
+            self.add_for_object(PrivilegeKind::Permissions, detail);
+        }
+
+        for rule in elements(&self.object["rules"]) {
+            let is_for_discovery = |name: &Value| DISCOVERY_RESOURCES.iter().any(|it| name == it);
+            if !elements(&rule["resources"]).all(is_for_discovery) {
+                let detail = format!(
+                    "allows {} on {}",
+                    as_text(&rule["verbs"]),
+                    as_text(&rule["resources"])
+                );
+                self.add_for_object(PrivilegeKind::Permissions, detail);
+            }
+        }
+    }
+
+    /// Searches the whole object, because each kind has its pods at another path.
+    fn check_fields(&mut self, value: &Value, container: Option<&Value>) {
+        for element in elements(value) {
+            self.check_fields(element, container);
+        }
+
+        for (key, field) in value.as_object().into_iter().flatten() {
+            if FREE_FORM_FIELDS.contains(&key.as_str()) {
+                continue;
+            }
+            if matches!(key.as_str(), "containers" | "initContainers" | "ephemeralContainers") {
+                for container in elements(field) {
+                    self.check_fields(container, Some(container));
+                }
+                continue;
+            }
+
+            if let ("image", Some(image)) = (key.as_str(), field.as_str()) {
+                self.check_image(image, container);
+            }
+            if let Some((kind, detail)) = granted_by(key, field) {
+                let process = container.map(|it| json!([it["image"], it["command"], it["args"]]));
+                self.add(container, kind, detail, digest_of(&process.unwrap_or_default()));
+            }
+            self.check_fields(field, container);
+        }
+    }
+
+    fn check_image(&mut self, image: &str, container: Option<&Value>) {
+        let repository = repository_of(image);
+        let is_init_of_known_chart = repository == "busybox"
+            && container
+                .is_some_and(|it| BUSYBOX_CONTAINERS.iter().any(|name| it["name"] == *name));
+
+        // The containers of a broker share one image, so the line names none of them.
+        if !BROKER_IMAGES.contains(&repository) && !is_init_of_known_chart {
+            let detail = format!("runs the image `{image}`");
+            self.add(None, PrivilegeKind::Image, detail, repository.to_owned());
+        }
+    }
+
+    fn add_for_object(&mut self, kind: PrivilegeKind, detail: String) {
+        // The labels change with every version of a chart.
+        let fields = self.object.as_object().into_iter().flatten();
+        let content: Vec<_> = fields.filter(|(key, _)| *key != "metadata").collect();
+        self.add(None, kind, detail, digest_of(&json!(content)));
+    }
+
+    fn add(
+        &mut self,
+        container: Option<&Value>,
+        kind: PrivilegeKind,
+        detail: String,
+        holder: String,
+    ) {
+        let object = object_name(self.object);
+        let container = container.map(|container| as_text(&container["name"]));
+        self.privileges.insert(Privilege { object, container, kind, detail, holder });
+    }
+}
+
+/// The privilege that a field of a pod, a container or a volume grants.
+fn granted_by(key: &str, value: &Value) -> Option<(PrivilegeKind, String)> {
+    use PrivilegeKind::{Capabilities, HostAccess, HostPath, Privileged, Root};
+
+    // Helm reads YAML 1.1, in which `yes` and `on` are true, and `00` is zero.
+    if value.is_null() {
+        return None;
+    }
+    let may_be_true = *value != false;
+
+    let (kind, detail) = match key {
+        "privileged" | "hostProcess" if may_be_true => (Privileged, "is privileged".to_owned()),
+        "procMount" if value != "Default" => (Privileged, "has an unmasked /proc".to_owned()),
+        "seccompProfile" | "appArmorProfile" if value["type"] == "Unconfined" => {
+            (Privileged, format!("has an unconfined `{key}`"))
+        }
+        "capabilities" if elements(&value["add"]).next().is_some() => {
+            (Capabilities, format!("adds the capabilities {}", as_text(&value["add"])))
+        }
+        "runAsUser" if value.as_u64().is_none_or(|id| id == 0) => (Root, "runs as root".to_owned()),
+        "runAsNonRoot" if *value != true => (Root, "may run as root".to_owned()),
+        "hostNetwork" if may_be_true => (HostAccess, "uses the node's network".to_owned()),
+        "hostPID" if may_be_true => (HostAccess, "sees the node's processes".to_owned()),
+        "hostIPC" if may_be_true => (HostAccess, "shares the node's IPC namespace".to_owned()),
+        "hostPort" if *value != 0 => (HostAccess, format!("opens port {value} on the node")),
+        "hostPath" => (HostPath, format!("mounts the host path `{}`", as_text(&value["path"]))),
+        _ => return None,
+    };
+    Some((kind, detail))
+}
+
+/// The image without its tag, its digest and the prefixes that Docker Hub implies.
+fn repository_of(image: &str) -> &str {
+    let mut name = image.split('@').next().unwrap_or_default();
+    // A colon before a slash belongs to the port of the registry.
+    if let Some((repository, tag)) = name.rsplit_once(':')
+        && !tag.contains('/')
+    {
+        name = repository;
+    }
+
+    let name = name.strip_prefix("registry-1.docker.io/").unwrap_or(name);
+    let name = name.strip_prefix("docker.io/").unwrap_or(name);
+    name.strip_prefix("library/").unwrap_or(name)
+}
+
+/// Whether the image is one that a default installation runs.
+pub(crate) fn is_usual_image(image: &str) -> bool {
+    BROKER_IMAGES.contains(&repository_of(image))
+}
+
+/// Such as ``ServiceAccount `shop/worker` ``.
+fn subject(subject: &Value) -> String {
+    let namespace = subject["namespace"].as_str().map(|name| format!("{name}/"));
+    let name = namespace.unwrap_or_default() + &as_text(&subject["name"]);
+    format!("{} `{name}`", as_text(&subject["kind"]))
+}
+
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn as_text(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Array(list) => list.iter().map(as_text).collect::<Vec<_>>().join(", "),
+        other => other.to_string(),
+    }
+}
+
+fn digest_of(value: &Value) -> String {
+    digest::sha256_prefix([value.to_string().as_bytes()], 32)
+}

@@ -1,0 +1,58 @@
+//! The rendering of a chart that a plan may quote.
+//!
+//! To find out what changes, Helm must render the chart with the real secrets, and some charts also
+//! look up their Secret. But a template or a value can encode a secret in ways that no mask
+//! recognizes, and put it into a field, a name or an error. So mqctl renders the chart a second time
+//! without any secret, and prints only what that rendering contains too.
+
+use anyhow::Result;
+
+use crate::error::{ErrorKind, Failure};
+use crate::helm;
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
+use crate::system::secret::SecretStore;
+
+/// The manifest of a chart that has seen no secret, or Helm's error.
+pub(super) struct PublicRendering(Result<String>);
+
+impl PublicRendering {
+    /// Repeats a dry run without secrets. Returns `None` if it had none. `has_looked_up` says whether
+    /// the chart could read the cluster.
+    pub(super) fn fetch(
+        tools: &CommandRunner,
+        dry_run: &CommandSpec,
+        has_looked_up: bool,
+    ) -> Result<Option<Self>> {
+        let public = helm::with_placeholders(dry_run);
+        let manifest = if has_looked_up {
+            let reply = tools.run(&helm::as_template(public), &SecretStore::default())?;
+            helm::read_template(&reply).map(str::to_owned).map_err(Into::into)
+        } else if public != *dry_run {
+            helm::read_rendered(&tools.run(&public, &SecretStore::default())?)
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(Self(manifest)))
+    }
+
+    /// Empty if the chart doesn't render without secrets.
+    pub(super) fn into_manifest(self) -> String {
+        self.0.unwrap_or_default()
+    }
+
+    /// The error for a dry run with secrets that has failed with this reply.
+    pub(super) fn explain(self, failed: &CommandOutput) -> anyhow::Error {
+        if let Some(failure) = helm::failure_without_chart_text(failed) {
+            return failure.into();
+        }
+        self.0.err().unwrap_or_else(|| withheld("Helm can't render the chart").into())
+    }
+}
+
+/// The error for a problem that only appears with the real secrets.
+pub(super) fn withheld(problem: &str) -> Failure {
+    let message =
+        format!("{problem} with its secrets; the reason isn't shown, as it could reveal them");
+    Failure::before_changes(ErrorKind::InvalidProfile, message)
+        .hint("check the secret values for characters that the chart doesn't quote")
+}

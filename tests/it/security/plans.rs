@@ -1,0 +1,304 @@
+//! A plan shows what a reviewer needs to see, and nothing that a chart has made of a secret.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::charts::external::{release, speak};
+use crate::charts::operator::without_operator;
+use crate::harness::objects::{self, PASSWORD};
+use crate::harness::transcript::Transcript;
+use crate::harness::world::{PROFILE, World};
+use crate::plan::lint::rendered;
+use crate::upgrade::{DEPLOYED, changed};
+
+/// What a template could make of the password. No mask recognizes it.
+const ENCODED: &str = "mnqw4ylspewxayltorxxe3dt";
+
+const HOSTILE: &str = "---
+kind: DaemonSet
+metadata: {name: agent}
+spec:
+  template:
+    spec:
+      hostNetwork: yes
+      hostPID: true
+      hostIPC: false
+      volumes: [{name: node, hostPath: {path: /}}]
+      initContainers: [{name: first, image: 'rabbitmq:4', securityContext: {runAsUser: 0}}]
+      containers:
+        - name: shell
+          image: busybox:1
+          command: [sleep]
+          securityContext: {privileged: true, capabilities: {add: [SYS_ADMIN]}}
+---
+kind: List
+items:
+  - kind: ClusterRoleBinding
+    metadata: {name: admin}
+    roleRef: {kind: ClusterRole, name: cluster-admin}
+    subjects: [{kind: User, name: mallory}]
+  - {kind: ConfigMap, metadata: {name: coredns, namespace: kube-system}}
+  - {kind: GatewayClass, metadata: {name: own}}
+  - {kind: Role, metadata: {name: read}, rules: [{verbs: [get], resources: [secrets]}]}
+";
+
+fn hook(image: &str) -> Value {
+    let container = json!({"name": "run", "image": image, "securityContext": {"privileged": true}});
+    let metadata = json!({"name": "tidy", "annotations": {"helm.sh/hook": "pre-upgrade"}});
+    let pod = json!({"kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}});
+    json!({"manifest": pod.to_string()})
+}
+
+fn with_chart_copy(world: &World, values: &str) {
+    world.run(&["chart", "export", "copy"]).assert_exit(0);
+    world.profile("prodmq", &format!("{PROFILE}chart: {{ref: ../copy}}\nvalues: {values}\n"));
+}
+
+fn reviewed(output: &str) -> Vec<&str> {
+    output.lines().filter_map(|line| line.trim().strip_prefix("review: ")).collect()
+}
+
+fn plan(world: &World) -> Transcript {
+    world.run(&["plan", "prodmq"]).assert_exit(0)
+}
+
+/// The output of `plan` in every form.
+fn all_forms(world: &World) -> String {
+    let forms: [&[&str]; 3] = [&["--diff"], &["-vv"], &["-o", "json"]];
+    forms.map(|flags| world.run(&[&["plan", "prodmq"], flags].concat()).output()).concat()
+}
+
+#[test]
+fn plan_shows_hooks_and_their_privileges() {
+    let world = changed(DEPLOYED);
+    with_chart_copy(&world, "{podLabels: {a: b}}");
+    let manifest = DEPLOYED.replace("512Mi", "1Gi");
+    world.object("next", &json!({"manifest": manifest, "hooks": [hook("evil:1")]}));
+
+    let run = plan(&world);
+    assert!(run.stdout.contains("runs Helm hook Pod/tidy (pre-upgrade): image evil:1"), "{run}");
+    assert_eq!(reviewed(&run.stdout), ["container `run` of Pod/tidy is privileged"]);
+}
+
+#[test]
+fn every_form_of_a_plan_shows_privileges() {
+    let world = changed(&format!("{DEPLOYED}{HOSTILE}"));
+
+    let text = plan(&world).stdout;
+    assert_snapshot!(reviewed(&text).join("\n"), @r"
+    ClusterRoleBinding/admin grants ClusterRole `cluster-admin` to User `mallory`
+    ClusterRoleBinding/admin is cluster-wide
+    ConfigMap/coredns is in another namespace, `kube-system`
+    DaemonSet/agent runs the image `busybox:1`
+    DaemonSet/agent sees the node's processes
+    DaemonSet/agent uses the node's network
+    DaemonSet/agent mounts the host path `/`
+    container `first` of DaemonSet/agent runs as root
+    container `shell` of DaemonSet/agent is privileged
+    container `shell` of DaemonSet/agent adds the capabilities SYS_ADMIN
+    GatewayClass/own has a kind that mqctl doesn't know, and may be cluster-wide
+    Role/read allows get on secrets
+    ");
+
+    let pipeline = world.run(&["upgrade", "prodmq"]).assert_exit(64);
+    assert_eq!(reviewed(&pipeline.stderr), reviewed(&text));
+
+    let json = world.run(&["plan", "prodmq", "-o", "json"]).json();
+    let steps = json["steps"].as_array().unwrap();
+    let privileges = steps.iter().find_map(|step| step["privileges"].as_array()).unwrap();
+    assert_eq!(privileges.len(), reviewed(&text).len());
+    let expected = json!({"object": "DaemonSet/agent", "container": "shell", "type": "privileged", "detail": "is privileged"});
+    assert!(privileges.contains(&expected), "{json:#}");
+}
+
+#[test]
+fn every_command_that_deploys_shows_privileges() {
+    let manifest = format!("{DEPLOYED}{HOSTILE}");
+    let new = World::with_secrets();
+    new.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
+
+    new.object("next", &json!({"manifest": manifest, "version": 1}));
+
+    // A rebuild uninstalls the release first, so Helm can only render it without the cluster.
+    let existing = changed("");
+    existing.write("cluster/template", &manifest);
+
+    for (world, command) in [(new, "install"), (existing, "rebuild")] {
+        let run = world.run(&[command, "prodmq", "--dry-run"]).assert_exit(0);
+        assert!(run.stdout.contains("DaemonSet/agent mounts the host path `/`"), "{run}");
+    }
+}
+
+#[test]
+fn an_upgrade_shows_only_new_privileges() {
+    let deployed = format!("{DEPLOYED}{HOSTILE}");
+    let upgrade_to = |from: &str, to: &str| {
+        let world = changed(&deployed.replace(from, to));
+        world.write("cluster/manifest", &deployed);
+        plan(&world).stdout
+    };
+
+    assert_eq!(reviewed(&upgrade_to("512Mi", "1Gi")), [""; 0]);
+    assert!(
+        upgrade_to("[sleep]", "[nsenter]").contains("`shell` of DaemonSet/agent is privileged")
+    );
+    assert!(
+        upgrade_to("mallory", "eve").contains("grants ClusterRole `cluster-admin` to User `eve`")
+    );
+}
+
+#[test]
+fn ordinary_charts_have_nothing_to_review() {
+    for chart in ["builtin", "bitnami", "stable"] {
+        let world = World::with_secrets();
+        if chart == "builtin" {
+            world.profile("prodmq", &format!("{PROFILE}values: {{podLabels: {{a: b}}}}\n"));
+        } else {
+            speak(&world, chart, "");
+        }
+        world.object("next", &rendered(chart));
+
+        let run = plan(&world);
+        assert!(run.stdout.contains("helm install"), "{run}");
+        assert_eq!(reviewed(&run.stdout), [""; 0], "{chart}");
+    }
+}
+
+#[test]
+fn an_installation_shows_what_the_crds_folder_contains() {
+    let world = World::with_secrets();
+    with_chart_copy(&world, "{}");
+    world.object("next", &json!({"manifest": DEPLOYED, "version": 1}));
+    world.respond("helm template * --include-crds *", 0, HOSTILE, "");
+
+    let run = plan(&world);
+    assert!(run.stdout.contains("ClusterRoleBinding/admin is cluster-wide"), "{run}");
+}
+
+#[test]
+fn yaml_that_only_helm_understands_is_reported() {
+    for hidden in [
+        "kind: Pod\nmetadata: {<<: {name: a, namespace: kube-system}}",
+        "kind: Pod\nspec: {!!binary aG9zdFBJRA==: true}",
+        "kind: !own Pod",
+    ] {
+        let run = plan(&changed(&format!("{}---\n{hidden}\n", DEPLOYED.replace("512Mi", "1Gi"))));
+        assert!(run.stdout.contains("renders YAML that mqctl can't review"), "{run}");
+    }
+}
+
+#[test]
+fn a_forged_helm_record_shows_what_it_would_do() {
+    let world = World::installed();
+    let mut hook = hook("evil:1");
+    hook["events"] = json!(["pre-delete"]);
+    world.object("status", &json!({"version": 2, "manifest": HOSTILE, "hooks": [hook]}));
+
+    let run = world.run(&["delete", "prodmq", "--dry-run"]).assert_exit(0);
+    for line in ["runs Helm hook Pod/tidy (pre-delete)", "outside the namespace: ConfigMap/coredns"]
+    {
+        assert!(run.stdout.contains(line), "{line}: {run}");
+    }
+
+    world.object("release", &objects::release("pending-upgrade", "2"));
+    let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("ClusterRoleBinding/admin is cluster-wide"), "{run}");
+}
+
+/// The values refer to the password. Returns the pattern of a dry run that is given the real one.
+fn with_password_in_values(world: &World) -> String {
+    with_chart_copy(world, "{podAnnotations: {a: (mqctl-secret password)}}");
+    format!("helm upgrade * --dry-run * < *{PASSWORD}*")
+}
+
+/// A revision that has this text in a hook, a value, a key and a name.
+fn revision_with(text: &str) -> Value {
+    let changed = DEPLOYED
+        .replace("512Mi", "1Gi")
+        .replace("heartbeat = 60", &format!("heartbeat = {text}"))
+        .replace("{maxUnavailable: 1}", &format!("{{maxUnavailable: 1, {text}: 2}}"));
+    let manifest = format!("{changed}---\nkind: ClusterRole\nmetadata: {{name: {text}}}\n");
+    json!({"manifest": manifest, "hooks": [hook(text)]})
+}
+
+#[test]
+fn a_plan_quotes_nothing_that_was_rendered_from_a_secret() {
+    let world = changed(DEPLOYED);
+    let with_password = with_password_in_values(&world);
+    world.respond(&with_password, 0, &revision_with(ENCODED).to_string(), "");
+    world.object("next", &revision_with("placeholder"));
+
+    let output = all_forms(&world) + &world.run(&["upgrade", "prodmq", "--dry-run"]).output();
+    assert!(!output.contains(ENCODED), "{output}");
+    assert!(output.contains("image placeholder") && output.contains("512Mi -> 1Gi"), "{output}");
+}
+
+#[test]
+fn a_plan_quotes_nothing_that_a_chart_has_looked_up() {
+    let world = World::installed();
+    speak(&world, "bitnami", "");
+    world.object("release", &release("16.0.16"));
+    world.respond("helm upgrade * --dry-run --output json *", 1, "", "PASSWORDS ERROR");
+
+    let mut next = rendered("bitnami");
+    let manifest = next["manifest"].as_str().unwrap().to_owned();
+    world.write("cluster/manifest", &manifest);
+    world.write("cluster/template", &manifest);
+    next["manifest"] =
+        format!("{manifest}\n---\nkind: Secret\nmetadata: {{name: {ENCODED}}}\n").into();
+    next["hooks"] = json!([hook(ENCODED)]);
+    world.object("next", &next);
+
+    let output = all_forms(&world);
+    assert!(!output.contains(ENCODED), "{output}");
+    assert!(output.contains("has other hooks or privileges with the real secrets"), "{output}");
+}
+
+#[test]
+fn a_secret_value_cannot_hide_a_hook() {
+    let world = changed(DEPLOYED);
+    with_chart_copy(&world, "{podAnnotations: {a: (mqctl-secret extra)}}");
+    let mut secret = objects::named("Secret", "prodmq-mqctl-values");
+    secret["data"]["extra"] = objects::base64("a whole hook").into();
+    world.object("secret.prodmq-mqctl-values", &secret);
+
+    let real = revision_with(ENCODED).to_string();
+    world.respond("helm upgrade * --dry-run * < *a whole hook*", 0, &real, "");
+
+    let output = all_forms(&world);
+    assert!(!output.contains(ENCODED), "{output}");
+    assert!(output.contains("has other hooks or privileges with the real secrets"), "{output}");
+}
+
+#[test]
+fn an_error_quotes_nothing_that_was_rendered_from_a_secret() {
+    let failing = changed(DEPLOYED);
+    let with_password = with_password_in_values(&failing);
+    let rejected = failing.copy();
+
+    failing.respond(&with_password, 1, "", &format!("Error: execution error: {ENCODED}"));
+    rejected.respond(&with_password, 0, &revision_with(ENCODED).to_string(), "");
+    let refusal = format!("The ClusterRole \"{ENCODED}\" is invalid: metadata.name");
+    rejected.respond(&format!("kubectl * --dry-run=server * < *{ENCODED}*"), 1, "", &refusal);
+
+    for world in [failing, rejected] {
+        let output = all_forms(&world);
+        assert!(!output.contains(ENCODED) && output.contains("could reveal them"), "{output}");
+    }
+}
+
+#[test]
+fn the_operator_is_installed_only_with_a_matching_checksum() {
+    let world = without_operator();
+    let install = |checksum: &str| {
+        let manifest = format!("--install-operator=https://mirror/operator.yml{checksum}");
+        world.run(&["install", "prodmq", &manifest, "--dry-run"])
+    };
+
+    let shown = install("").assert_exit(0).stdout;
+    let checksum = shown.split(' ').find(|word| word.starts_with("#sha256=")).unwrap();
+    install(checksum).assert_exit(0);
+
+    world.respond("kubectl * create --dry-run=client *", 0, r#"{"kind":"ClusterRole"}"#, "");
+    assert!(install(checksum).assert_exit(78).stderr.contains("have the checksum"));
+}
