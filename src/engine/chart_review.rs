@@ -32,6 +32,8 @@ struct Review {
     /// Hooks are created anew each time, so their privileges are always new.
     of_hooks: BTreeSet<Privilege>,
     of_objects: BTreeSet<Privilege>,
+    /// Why objects that Helm deletes are, or may be, outside the namespace.
+    of_deleted: BTreeSet<Privilege>,
 }
 
 impl Review {
@@ -44,7 +46,20 @@ impl Review {
         of_hooks.retain(|privilege| privilege.kind != PrivilegeKind::Image);
 
         let of_objects = privileges::in_manifest(manifest, &target.namespace);
-        Self { operation, hooks: operation.hooks(&running), of_hooks, of_objects }
+        let hooks = operation.hooks(&running);
+        Self { operation, hooks, of_hooks, of_objects, of_deleted: BTreeSet::new() }
+    }
+
+    /// Helm deletes whatever the last revision lists and the next one doesn't, and that record is
+    /// only a Secret in the namespace.
+    fn add_deletions(&mut self, last: &BTreeSet<Privilege>) {
+        for old in last {
+            let may_be_outside = old.is_outside_namespace() || old.kind == PrivilegeKind::Unknown;
+            let is_same = |new: &Privilege| new.object == old.object && new.detail == old.detail;
+            if may_be_outside && !self.of_objects.iter().any(is_same) {
+                self.of_deleted.insert(old.clone());
+            }
+        }
     }
 
     fn of_revision(operation: Operation, revision: &RevisionHooks, target: &Target) -> Self {
@@ -78,10 +93,16 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) 
             let review = match op.effect() {
                 Effect::Uninstalls { .. } => {
                     is_uninstalled = true;
-                    review_uninstall(context, target, step)?
+                    review_uninstall(context, target)?
                 }
                 Effect::RollsBack { .. } => review_rollback(context, target)?,
-                Effect::Deploys { .. } if step.has_default_chart => continue,
+                Effect::Deploys { .. } if step.has_default_chart && is_uninstalled => continue,
+                Effect::Deploys { .. } if step.has_default_chart => {
+                    // This chart has neither hooks nor privileges, so it needn't be rendered.
+                    let mut review = Review::new(Operation::Upgrade, &[], "", target);
+                    review.add_deletions(&fetch_deployed_privileges(context, target)?);
+                    Some(review)
+                }
                 Effect::Deploys { chart, version, .. } => {
                     let deployment = Deployment {
                         context,
@@ -103,6 +124,7 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) 
                 continue;
             };
             review.of_objects.retain(|privilege| shown.insert(privilege.clone()));
+            step.effects.extend(review.of_deleted.iter().map(describe_deletion));
             step.hooks.extend(review.hooks);
             step.privileges.extend(review.of_hooks.into_iter().chain(review.of_objects));
         }
@@ -121,29 +143,35 @@ fn extract_builtin_chart(step: &Step) -> Result<bool> {
     Ok(false)
 }
 
-/// Helm deletes whatever its record lists, and the record is only a Secret in the namespace.
-fn review_uninstall(context: &Context, target: &Target, step: &mut Step) -> Result<Option<Review>> {
-    let Some(last) = fetch_revision(context, target, None)? else { return Ok(None) };
-    let mut review = Review::of_revision(Operation::Delete, &last, target);
+fn describe_deletion(privilege: &Privilege) -> String {
+    let verb = if privilege.is_outside_namespace() { "deletes" } else { "may delete" };
+    format!("{verb} an object outside the namespace: {privilege}")
+}
 
-    for privilege in std::mem::take(&mut review.of_objects) {
-        if privilege.is_outside_namespace() {
-            step.effects.push(format!("deletes an object outside the namespace: {privilege}"));
-        }
-    }
+/// Empty if there is no release, or if Helm can't read its manifest.
+fn fetch_deployed_privileges(context: &Context, target: &Target) -> Result<BTreeSet<Privilege>> {
+    let deployed = read(context, &helm::manifest(target))?;
+    Ok(privileges::in_manifest(&deployed.stdout, &target.namespace))
+}
+
+fn review_uninstall(context: &Context, target: &Target) -> Result<Option<Review>> {
+    let Some(last) = fetch_revision(context, target, None)? else { return Ok(None) };
+
+    let mut review = Review::new(Operation::Delete, &last.objects, "", target);
+    review.add_deletions(&privileges::in_manifest(&last.manifest, &target.namespace));
     Ok(Some(review))
 }
 
 /// A rollback applies the revision that it returns to, and runs its hooks. No profile vouches for
 /// that record, so all of its privileges count.
 fn review_rollback(context: &Context, target: &Target) -> Result<Option<Review>> {
-    let last = fetch_revision(context, target, None)?;
-    let Some(number) = last.and_then(|last| last.revision?.checked_sub(1)) else {
-        return Ok(None);
-    };
+    let Some(last) = fetch_revision(context, target, None)? else { return Ok(None) };
+    let Some(number) = last.revision.and_then(|it| it.checked_sub(1)) else { return Ok(None) };
+    let Some(previous) = fetch_revision(context, target, Some(number))? else { return Ok(None) };
 
-    let previous = fetch_revision(context, target, Some(number))?;
-    Ok(previous.map(|previous| Review::of_revision(Operation::Rollback, &previous, target)))
+    let mut review = Review::of_revision(Operation::Rollback, &previous, target);
+    review.add_deletions(&privileges::in_manifest(&last.manifest, &target.namespace));
+    Ok(Some(review))
 }
 
 /// The real values, if they contain secret values of the chart. Those come from a Secret in the
@@ -184,10 +212,9 @@ impl Deployment<'_> {
 
         if review.operation == Operation::Install {
             review.of_objects.extend(self.fetch_crd_privileges()?);
-        } else if !review.of_objects.is_empty() {
-            // If Helm can't read the deployed manifest, everything counts as new.
-            let deployed = read(self.context, &helm::manifest(self.target))?;
-            let deployed = privileges::in_manifest(&deployed.stdout, &self.target.namespace);
+        } else {
+            let deployed = fetch_deployed_privileges(self.context, self.target)?;
+            review.add_deletions(&deployed);
             review.of_objects.retain(|privilege| !privilege.is_among(&deployed));
         }
         Ok(Some(review))

@@ -280,7 +280,7 @@ impl<'a> Writer<'a> {
 
         let version = self.stored.version();
         let manifest = journal.manifest(self.target, &self.request.journal_name, version);
-        if let Some(problem) = StoredJournal::read(&manifest).problem() {
+        if let Err(problem) = StoredJournal::validate(&manifest) {
             bail!("the next run would find that the journal {problem}");
         }
 

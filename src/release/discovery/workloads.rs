@@ -1,5 +1,7 @@
 //! Lists the StatefulSets and Deployments that run RabbitMQ.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 use serde_json::Value;
 
@@ -72,7 +74,17 @@ impl Workload {
     /// Reads the StatefulSet that an operation has saved before it deleted it.
     fn read_saved(journal: &FoundJournal) -> Option<Self> {
         let saved = journal.content.stateful_set()?.manifest();
-        Self::read(saved, &journal.namespace.as_str().into(), false)
+        let mut workload = Self::read(saved, &journal.namespace.as_str().into(), false)?;
+
+        // A journal speaks only for its own release. See `separate_namesakes` for the second case.
+        if workload.release != journal.release {
+            if workload.set.metadata.name != journal.release {
+                return None;
+            }
+            workload.release.clone_from(&journal.release);
+            workload.has_helm_release = false;
+        }
+        Some(workload)
     }
 
     /// Adds what the journal knows about the usual number of brokers.
@@ -183,24 +195,31 @@ impl Workloads {
         }
 
         let mut all = Vec::new();
+        let mut taken = BTreeSet::new();
         for (reply, is_deployment) in replies.iter().zip([false, true]) {
             for object in kubectl::items(reply) {
-                all.extend(Workload::read(
-                    &object,
-                    &object["metadata"]["namespace"],
-                    is_deployment,
-                ));
+                let namespace = &object["metadata"]["namespace"];
+                all.extend(Workload::read(&object, namespace, is_deployment));
+
+                let namespace = namespace.as_str().unwrap_or_default().to_owned();
+                taken.insert((namespace, objects::name(&object).to_owned(), is_deployment));
+            }
+        }
+        all.sort_by_key(Workload::identity);
+        separate_namesakes(&mut all);
+
+        // Anyone may have written a saved copy. It must neither pass for another application's
+        // StatefulSet, nor take the name of a real release.
+        let journals: Vec<_> =
+            kubectl::items(&replies[2]).iter().filter_map(FoundJournal::read).collect();
+        for saved in journals.iter().filter_map(Workload::read_saved) {
+            let has_free_title = all.iter().all(|other| other.title() != saved.title());
+            if has_free_title && taken.insert(saved.identity()) {
+                all.push(saved);
             }
         }
 
-        // Anyone may have written a saved copy, so it comes last and never replaces a real one.
-        let journals: Vec<_> =
-            kubectl::items(&replies[2]).iter().filter_map(FoundJournal::read).collect();
-        all.extend(journals.iter().filter_map(Workload::read_saved));
-
         all.sort_by_key(Workload::identity);
-        all.dedup_by_key(|workload| workload.identity());
-        separate_namesakes(&mut all);
         for workload in &mut all {
             workload.add_journal(&journals);
         }

@@ -28,6 +28,23 @@ impl SavedStatefulSet {
     pub(crate) fn name(&self) -> &str {
         objects::name(&self.0)
     }
+
+    /// Takes the fields that no operation changes from the StatefulSet in the cluster. A forged
+    /// copy could otherwise create volume claims, or name an owner that doesn't exist.
+    pub(super) fn take_fixed_fields(&mut self, current: &Value) {
+        for (section, field) in [
+            ("metadata", "ownerReferences"),
+            ("spec", "selector"),
+            ("spec", "serviceName"),
+            ("spec", "volumeClaimTemplates"),
+        ] {
+            let Some(fields) = self.0[section].as_object_mut() else { continue };
+            match current[section].get(field) {
+                Some(value) => fields.insert(field.to_owned(), value.clone()),
+                None => fields.remove(field),
+            };
+        }
+    }
 }
 
 impl TryFrom<Value> for SavedStatefulSet {

@@ -18,6 +18,10 @@ const FORMAT: u64 = 1;
 const FORMAT_KEY: &str = "format";
 const CONTENT_KEY: &str = "journal.json";
 
+/// Half of what a ConfigMap can hold. A journal that someone has padded would leave no room for the
+/// next operation, so it counts as damaged, and `abandon` replaces it.
+const MAX_BYTES: usize = 512 << 10;
+
 /// The journal as it was found in the cluster. `version` is the `resourceVersion` that a write has
 /// to name.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -54,9 +58,17 @@ impl StoredJournal {
     pub fn read(config_map: &Value) -> Self {
         let version = config_map["metadata"]["resourceVersion"].as_str().unwrap_or("").to_owned();
         match parse(config_map) {
+            Ok(_) if config_map["data"][CONTENT_KEY].as_str().map(str::len) > Some(MAX_BYTES) => {
+                Self::Unusable { version, problem: Problem::Damaged("it is too large".to_owned()) }
+            }
             Ok(journal) => Self::Present { version, content: Box::new(journal) },
             Err(problem) => Self::Unusable { version, problem },
         }
+    }
+
+    /// Whether the next run would understand this ConfigMap, whatever its size.
+    pub(crate) fn validate(config_map: &Value) -> Result<(), Problem> {
+        parse(config_map).map(drop)
     }
 
     pub fn content(&self) -> Option<&Journal> {

@@ -4,7 +4,7 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Journal, Problem, SavedStatefulSet, StoredJournal};
+use super::{Journal, Problem, StoredJournal};
 use crate::helm::manifest_diff::RESOURCE_POLICY;
 use crate::kube::{kubectl, objects};
 use crate::profile::Release;
@@ -33,6 +33,16 @@ pub(crate) fn verify(
 
     if !state.journal.replaced_secrets.is_empty() {
         state.journal.replaced_secrets = kept_secrets(tools, release, &state.journal)?;
+    }
+    if let Some(current) = &state.stateful_set {
+        let Journal { recovery, saved_stateful_set, .. } = &mut state.journal;
+        let of_recovery = recovery.iter_mut().map(|recovery| &mut recovery.stateful_set);
+        for saved in of_recovery.chain(saved_stateful_set) {
+            saved.take_fixed_fields(&current.manifest);
+        }
+    }
+
+    if state.stored_journal.content().is_some() {
         state.stored_journal = state.stored_journal.with_content(state.journal.clone());
     }
     Ok(())
@@ -56,8 +66,12 @@ fn find_problem(
 
     // A forged pod template would give its author a pod of their choice. So it must be one that the
     // StatefulSet has, or has had.
-    let current = state.stateful_set.as_ref().map(|set| essence(&set.manifest["spec"]["template"]));
-    let mut unproven: Vec<Value> = journal.stateful_sets().map(template_of).collect();
+    let is_repair = journal.recovery.as_ref().is_some_and(|it| it.details.repair.is_some());
+    let template_of = |holder: &Value| essence(&holder["spec"]["template"], is_repair);
+
+    let current = state.stateful_set.as_ref().map(|set| template_of(&set.manifest));
+    let mut unproven: Vec<Value> =
+        journal.stateful_sets().map(|saved| template_of(saved.manifest())).collect();
     unproven.retain(|template| Some(template) != current.as_ref());
     if unproven.is_empty() {
         return Ok(None);
@@ -75,7 +89,7 @@ fn find_problem(
     for revision in kubectl::items(&reply) {
         let owner = objects::name(&revision).rsplit_once('-').map(|(owner, _hash)| owner);
         if owner == Some(&names.stateful_set) {
-            let known = essence(&revision["data"]["spec"]["template"]);
+            let known = template_of(&revision["data"]);
             unproven.retain(|template| *template != known);
         }
     }
@@ -85,25 +99,27 @@ fn find_problem(
     damaged("it contains a pod template that the StatefulSet has never had")
 }
 
-fn template_of(saved: &SavedStatefulSet) -> Value {
-    essence(&saved.manifest()["spec"]["template"])
+/// What decides the privileges of a pod. A repair goes back to an earlier version, and its plan
+/// names the image, so the tags don't count for it.
+fn essence(template: &Value, is_repair: bool) -> Value {
+    let mut spec = template["spec"].clone();
+    if is_repair {
+        remove_image_tags(&mut spec);
+    }
+
+    let metadata = &template["metadata"];
+    json!([metadata["labels"], metadata["annotations"], spec])
 }
 
-/// What decides the privileges of a pod. The image tags are left out, because a repair goes back to
-/// an earlier version.
-fn essence(template: &Value) -> Value {
-    let mut spec = template["spec"].clone();
+fn remove_image_tags(pod_spec: &mut Value) {
     for list in ["/initContainers", "/containers"] {
-        let containers = spec.pointer_mut(list).and_then(Value::as_array_mut);
+        let containers = pod_spec.pointer_mut(list).and_then(Value::as_array_mut);
         for image in containers.into_iter().flatten().filter_map(|it| it.get_mut("image")) {
             if let Some((repository, _tag)) = image.as_str().and_then(image_parts) {
                 *image = repository.to_owned().into();
             }
         }
     }
-
-    let metadata = &template["metadata"];
-    json!([metadata["labels"], metadata["annotations"], spec])
 }
 
 /// Those of the replaced Secrets that mqctl has marked, so that Helm keeps them. A forged list

@@ -199,16 +199,22 @@ pub fn restore_at(stage: &str) -> Value {
 
 #[test]
 fn abandoning_a_restore_keeps_only_volumes_on_which_a_broker_has_started() {
-    let deletes_volumes = |world: World| {
-        world.record("operation", &restore_at("filled"));
+    let deletes_volumes = |world: &World, stage: &str| {
+        world.record("operation", &restore_at(stage));
         let abandon = ["abandon", "prodmq", "--dry-run"];
         world.run(&abandon).assert_exit(0).stdout.contains("DESTROYS")
     };
-    assert!(!deletes_volumes(World::installed()));
+    assert!(!deletes_volumes(&World::installed(), "filled"));
+    assert!(!deletes_volumes(&World::installed(), "filling"), "the journal is forged");
 
     let waiting = World::installed();
     waiting.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
-    assert!(deletes_volumes(waiting));
+    assert!(!deletes_volumes(&waiting, "filled"), "the journal is forged");
+
+    crate::discovery::change(&waiting, "secret.prodmq-mqctl-credentials", |secret| {
+        secret["metadata"]["annotations"].as_object_mut().unwrap().remove("mqctl/booted-tag");
+    });
+    assert!(deletes_volumes(&waiting, "filled"));
 }
 
 #[test]

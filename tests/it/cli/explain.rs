@@ -38,7 +38,7 @@ fn lists_all_codes() {
     HELM-PENDING         another helm process works on this release, or was interrupted
     RECORD-API           the Helm release record uses a removed Kubernetes API
     HELM-PASSWORDS       the chart does not find the existing password or Erlang cookie
-    OWNERSHIP            an object of the chart exists already, but does not belong to this Helm release
+    OWNERSHIP            an object exists already, but does not belong to this release
     OPERATOR             the RabbitMQ Cluster Operator is missing, paused, or does not apply a change
     NOT-READY            the brokers were not ready in time
     IMG                  the image cannot be pulled

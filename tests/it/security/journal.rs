@@ -1,5 +1,7 @@
 //! Anyone who may write a ConfigMap can forge the journal.
 
+use mqctl::release::discovery::Workloads;
+use mqctl::system::process::CommandOutput;
 use serde_json::{Value, json};
 
 use crate::doctor::{DOCTOR, probed};
@@ -20,7 +22,7 @@ fn recovery(set: &Value) -> Value {
 }
 
 /// Objects that pass for the saved StatefulSet of `prodmq`, and that mqctl must never apply.
-fn hostile_objects() -> [Value; 4] {
+fn hostile_objects() -> [Value; 6] {
     let genuine = stateful_set("Parallel", false);
 
     let mut list = genuine.clone();
@@ -34,9 +36,16 @@ fn hostile_objects() -> [Value; 4] {
     elsewhere["metadata"]["namespace"] = MARKER.into();
     elsewhere["items"] = list["items"].clone();
 
+    let mut other_tag = genuine.clone();
+    other_tag["spec"]["template"]["spec"]["containers"][0]["image"] =
+        json!(format!("rabbitmq:{MARKER}"));
+
+    let mut other_claims = genuine.clone();
+    other_claims["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": MARKER}}]);
+
     let mut other_pod = genuine;
     other_pod["spec"]["template"]["spec"]["serviceAccountName"] = MARKER.into();
-    [list, renamed, elsewhere, other_pod]
+    [list, renamed, elsewhere, other_tag, other_claims, other_pod]
 }
 
 #[test]
@@ -79,6 +88,30 @@ fn a_forged_statefulset_cannot_make_kubernetes_delete_volumes() {
 }
 
 #[test]
+fn a_forged_journal_cannot_pass_another_application_off_as_a_release() {
+    let mut saved = stateful_set("Parallel", false);
+    saved["metadata"]["name"] = "postgres".into();
+
+    let mut journal = objects::journal(&json!({"savedStatefulSet": saved}));
+    journal["metadata"]["name"] = "postgres-mqctl-journal".into();
+    journal["metadata"]["namespace"] = "mq".into();
+    let mut database = objects::named("StatefulSet", "postgres");
+    database["metadata"]["namespace"] = "mq".into();
+
+    let count = |sets: &[Value]| {
+        let replies = [sets, &[], std::slice::from_ref(&journal)].map(|items| CommandOutput {
+            code: Some(0),
+            stdout: json!({"kind": "List", "items": items}).to_string().into(),
+            stderr: String::new(),
+            timed_out: false,
+        });
+        Workloads::parse(&replies).unwrap().len()
+    };
+    assert_eq!(count(&[]), 1, "the StatefulSet may have been deleted by an operation");
+    assert_eq!(count(&[database]), 0);
+}
+
+#[test]
 fn a_forged_list_of_replaced_secrets_deletes_none() {
     let world = crate::upgrade::more_memory();
     world.object("secret.database", &objects::named("Secret", "database"));
@@ -113,6 +146,7 @@ fn unusable_journals() -> Vec<Value> {
         json!({"stop": stop}),
         json!({"sizeBeforeShutdown": 4_000_000}),
         json!({"replacedSecrets": ["--all"]}),
+        json!({"outdatedPods": ["x".repeat(1_000_000)]}),
         json!({"migration": {"to": "../production", "retired": false, "toQuorum": false}}),
     ];
     contents.iter().map(objects::journal).chain([cut_off, newer]).collect()

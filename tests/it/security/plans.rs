@@ -205,6 +205,20 @@ fn a_forged_helm_record_shows_what_it_would_do() {
     assert!(run.stdout.contains("ClusterRoleBinding/admin is cluster-wide"), "{run}");
 }
 
+#[test]
+fn a_plan_names_what_a_forged_helm_record_would_have_deleted() {
+    let world = changed(DEPLOYED);
+    world.write("cluster/manifest", &format!("{DEPLOYED}---\n{HOSTILE}"));
+    let run = world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("outside the namespace: ConfigMap/coredns"), "{run}");
+
+    let world = World::installed();
+    let manifest = "kind: GatewayClass\nmetadata: {name: public}\n";
+    world.object("status", &json!({"version": 2, "manifest": manifest, "hooks": []}));
+    let run = world.run(&["delete", "prodmq", "--dry-run"]).assert_exit(0);
+    assert!(run.stdout.contains("may delete an object outside the namespace"), "{run}");
+}
+
 /// The values refer to the password. Returns the pattern of a dry run that is given the real one.
 fn with_password_in_values(world: &World) -> String {
     with_chart_copy(world, "{podAnnotations: {a: (mqctl-secret password)}}");

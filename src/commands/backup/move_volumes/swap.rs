@@ -119,9 +119,11 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
     if fetch(run, "persistentvolumeclaim", name)?.is_none() {
         // A claim can name any volume in the cluster, also one that it will never get.
         let volume = fetch(run, "persistentvolume", volume_of(former))?.unwrap_or_default();
+        let holder = &volume["spec"]["claimRef"];
         ensure!(
-            volume["spec"]["claimRef"]["namespace"] == target.namespace.as_str(),
-            "claim `{}` names a volume that does not belong to this namespace",
+            holder["namespace"] == target.namespace.as_str()
+                && (holder["name"] == objects::name(former) || holder["name"] == name),
+            "claim `{}` names a volume that belongs to another claim",
             objects::name(former)
         );
 

@@ -20,6 +20,7 @@ use crate::engine::execution::Execution;
 use crate::engine::journal::record;
 use crate::engine::{Action, Condition, Plan, Step, Task, operator};
 use crate::error::Failure;
+use crate::kube::annotations::BOOTED_TAG;
 use crate::kube::helper_pod;
 use crate::kube::objects::Kind;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
@@ -63,13 +64,18 @@ impl Restore<'_> {
         let after_helm = steps.split_off(helm + 1);
         let helm = steps.pop();
 
-        steps.push(
-            Step::changes("note the restore", "so that the same command can finish it")
-                .action(self.record(note, RestoreStage::Filling))
-                .done("restore noted"),
-        );
+        let begin = Step::changes("note the restore", "so that the same command can finish it")
+            .action(self.record(note, RestoreStage::Filling))
+            .done("restore noted");
         if old.release.is_present() || old.has_existing_data() {
+            steps.push(begin);
             steps.extend(removal::discard(old));
+        } else if old.secret_annotations.booted.is_some() {
+            // The volumes that this annotation describes have been deleted by hand.
+            let Release { target, names, .. } = self.release;
+            steps.push(begin.run(kubectl::remove_annotation(target, &names.secret, BOOTED_TAG)));
+        } else {
+            steps.push(begin);
         }
         steps.extend(self.hold_back());
         steps.extend(helm);
@@ -271,7 +277,11 @@ pub(super) fn abandon(release: &Release, state: &Live) -> Plan {
     if let Some(restore) = state.journal.restore() {
         let has_old_objects = identities(state).iter().any(|id| restore.old_objects.contains(id));
         let is_waiting = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
-        if (restore.stage == RestoreStage::Filling || is_waiting) && !has_old_objects {
+        let is_unfinished = restore.stage == RestoreStage::Filling || is_waiting;
+
+        // Anyone may have written the journal, so the cluster must confirm that the volumes are new.
+        let is_in_use = state.secret_annotations.booted.is_some() || state.ready().next().is_some();
+        if is_unfinished && !has_old_objects && !is_in_use {
             steps.extend(removal::discard(state));
         }
         steps.push(Step::changes("end the restore", "in the journal").done("restore ended"));

@@ -26,7 +26,7 @@ pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
     }
     steps.push(recovery.delete_progress());
 
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(recovery.image_tag_warning());
     if let Some(warning) = loss_warning(input) {
         warnings.push(warning);
         for step in &mut steps {
