@@ -37,6 +37,7 @@ fn objects(world: &World) -> Vec<String> {
     let single = [
         "configmap/kube-root-ca.crt",
         "configmap/mq-config",
+        "configmap/mq-mqctl-journal",
         "poddisruptionbudget.policy/mq",
         "service/mq",
         "service/mq-headless",

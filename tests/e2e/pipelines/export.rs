@@ -92,7 +92,8 @@ fn objects(world: &World) -> BTreeMap<String, Value> {
         "statefulsets,services,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies";
     let mut objects = BTreeMap::new();
     for mut object in world.namespace.list(kinds) {
-        if object["metadata"]["labels"]["app.kubernetes.io/instance"] != NAME {
+        let is_journal = object["metadata"]["name"] == "mq-mqctl-journal";
+        if object["metadata"]["labels"]["app.kubernetes.io/instance"] != NAME || is_journal {
             continue;
         }
         let Value::Object(metadata) = object["metadata"].take() else { panic!("{object}") };

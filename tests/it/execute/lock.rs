@@ -365,13 +365,13 @@ fn abandon_removes_the_lease_and_the_pending_release() {
     let run = world.run(&["abandon", "prodmq", "--dry-run"]).assert_exit(0);
     run.assert_unchanged();
     assert_snapshot!(run.stdout, @"
-    test / rabbitmq / prodmq     unlock
+    test / rabbitmq / prodmq     remove the lock
 
       1  changes   Lease prodmq-mqctl     held by ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
       2  changes   roll back the release  Helm was interrupted at revision 4 (`pending-upgrade`); to the previous revision; restarts pods that differ from it, keeps volumes
 
-    warning: the process that holds the lock may still run; it stops after its current step
     warning: make sure that no Helm process is running: the release is `pending-upgrade`
+    warning: the process that holds the lock may still run; it stops after its current step
     ");
     world.run(&["abandon", "prodmq"]).assert_exit(64).assert_unchanged();
     // Its holder lives, and has renewed it since mqctl looked.
@@ -381,9 +381,9 @@ fn abandon_removes_the_lease_and_the_pending_release() {
     let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["rollback"], "{run}");
     assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq: unlock: 2 to change, 0 to destroy
-    warning: the process that holds the lock may still run; it stops after its current step
+    test/rabbitmq/prodmq: remove the lock: 2 to change, 0 to destroy
     warning: make sure that no Helm process is running: the release is `pending-upgrade`
+    warning: the process that holds the lock may still run; it stops after its current step
     took over the lock of ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
        0.0s Lease prodmq-mqctl removed
        0.0s release rolled back
@@ -394,16 +394,16 @@ fn abandon_removes_the_lease_and_the_pending_release() {
 }
 
 #[test]
-fn next_run_completes_a_killed_unlock() {
-    let unlock = ["abandon", "prodmq", "--yes"];
+fn next_run_completes_a_killed_abandon() {
+    let abandon = ["abandon", "prodmq", "--yes"];
     let interrupted = || {
         let world = World::installed();
         world.object("release", &pending());
         world
     };
 
-    World::after_each_kill(interrupted, &unlock, |world| {
-        world.assert_completes(&unlock);
+    World::after_each_kill(interrupted, &abandon, |world| {
+        world.assert_completes(&abandon);
         is_given_back(world);
     });
 }
