@@ -9,8 +9,20 @@ sources() ->
     [ Text || Path <- Paths, {ok, Text} <- [file:read_file(Path)] ].
 
 
+%% Loading the sources for every call would exceed EUnit's time limit on a busy machine.
+interpreter() ->
+    case persistent_term:get(?MODULE, none) of
+        none ->
+            Call = mqctl_interpreter:load(iolist_to_binary(sources())),
+            persistent_term:put(?MODULE, Call),
+            Call;
+        Call ->
+            Call
+    end.
+
+
 call(Function, Arguments) ->
-    Call = mqctl_interpreter:load(iolist_to_binary(sources())),
+    Call = interpreter(),
     Call(Function, Arguments).
 
 

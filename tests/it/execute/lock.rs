@@ -380,8 +380,8 @@ fn abandon_removes_the_lease_and_the_pending_release() {
     world.write(LEASE, &renewed);
     let run = world.run(&["abandon", "prodmq", "--yes"]).assert_exit(0);
     assert_eq!(run.changing_verbs(), ["rollback"], "{run}");
-    assert_snapshot!(run.stderr, @"
-    test/rabbitmq/prodmq: remove the lock: 2 to change, 0 to destroy
+    assert_snapshot!(run.stderr, @r"
+    test/rabbitmq/prodmq: abandon: 2 to change, 0 to destroy
     warning: make sure that no Helm process is running: the release is `pending-upgrade`
     warning: the process that holds the lock may still run; it stops after its current step
     took over the lock of ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC
