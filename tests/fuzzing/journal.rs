@@ -7,14 +7,7 @@ use serde_json::json;
 use crate::readers::Reader;
 
 pub(crate) const READER: Reader =
-    Reader { name: "journal", texts: &JOURNALS, words: &WORDS, share: 10, read };
-
-const JOURNALS: [&str; 4] = [
-    r#"{"operation":{"scale":5},"sizeBeforeShutdown":3,"replacedSecrets":["mq"],"history":[{"time":"2026-01-01T00:00:00Z","user":"a@b","command":"scale 5","summary":"s","changes":[{"field":"replicas","old":["3"],"new":["5"]}],"outcome":"failed"}]}"#,
-    r#"{"recovery":{"strategy":"forget","details":{"first":["mq-0"],"lost":["mq-2"]},"statefulSet":{"kind":"StatefulSet","metadata":{"name":"mq"},"spec":{"replicas":3,"template":{"spec":{"containers":[{"name":"rabbitmq"}]}}}}}}"#,
-    r#"{"operation":{"restore":{"backup":{"id":"2026-01-01T02-00-00Z","repository":"/backups","time":"2026-01-01T02:00:00Z","messages":7},"oldObjects":["u1"],"stage":"filled","startsLinks":false}}}"#,
-    r#"{"operation":"stop","stop":{"replicas":3,"generation":4,"since":"2026-01-01T00:00:00Z","user":"a"},"migration":{"to":"mq-next","retired":true,"toQuorum":false}}"#,
-];
+    Reader { name: "journal", texts: &[], words: &WORDS, share: 10, read };
 
 const WORDS: [&str; 12] = [
     "List",

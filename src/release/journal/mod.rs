@@ -2,7 +2,7 @@
 //! interruption, and the history. It's stored in a ConfigMap that outlives the release.
 //!
 //! Anyone who may write ConfigMaps in the namespace can forge a journal. [`StoredJournal`] validates
-//! it when it is read, and [`verify`] checks the parts that must agree with other objects.
+//! it when it is read, and `verify` checks the parts that must agree with other objects.
 
 use serde::{Deserialize, Serialize};
 
