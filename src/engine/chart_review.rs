@@ -29,7 +29,7 @@ const UNKNOWN: &str = "may run Helm hooks: Helm could not list them, or the char
 struct Review {
     operation: Operation,
     hooks: Vec<Hook>,
-    /// Hooks are created anew each time, so their privileges are always new.
+    /// Helm recreates hooks on every run, so their privileges always need a review.
     of_hooks: BTreeSet<Privilege>,
     of_objects: BTreeSet<Privilege>,
     /// Why objects that Helm deletes are, or may be, outside the namespace.

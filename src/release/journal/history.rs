@@ -44,7 +44,7 @@ pub enum Outcome {
 pub struct Change {
     /// Such as `resources.limits.memory`.
     pub field: String,
-    /// The old value. For a list or a text, the elements or lines that were removed.
+    /// The old value, or just the removed items or lines if it is a list or a multiline string.
     pub old: Vec<String>,
     /// Like `old`. If both are empty, only the order has changed.
     pub new: Vec<String>,

@@ -23,7 +23,7 @@ impl Filters {
         Ok((expression.stdout_file(stdout_of_child).stderr_file(stderr_of_child), filters))
     }
 
-    /// Waits for the rest of the output. If its reader has gone away, that is no error of mqctl.
+    /// Waits for the remaining output. Ignores errors, such as a broken pipe after `| head`.
     pub(super) fn finish(self) {
         for thread in self.0 {
             thread.join().ok();
