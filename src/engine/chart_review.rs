@@ -25,7 +25,7 @@ use crate::system::yaml;
 
 const UNKNOWN: &str = "may run Helm hooks: Helm could not list them, or the chart's objects";
 
-/// What one operation of Helm does that a reviewer must see.
+/// What a reviewer needs to know about one Helm operation.
 struct Review {
     operation: Operation,
     hooks: Vec<Hook>,
@@ -41,7 +41,7 @@ impl Review {
         let mut running = hooks.to_vec();
         running.retain(|hook| !operation.events_of(hook).is_empty());
 
-        // The line of a hook names its images already.
+        // The hook's own line already lists its images.
         let mut of_hooks = privileges::in_objects(&running, &target.namespace);
         of_hooks.retain(|privilege| privilege.kind != PrivilegeKind::Image);
 
@@ -66,7 +66,7 @@ impl Review {
         Self::new(operation, &revision.objects, &revision.manifest, target)
     }
 
-    /// Compares with a rendering that has seen secrets, and of which no text may be shown.
+    /// Warns if the rendering with real secrets has more to review. That one must never be quoted.
     fn warn_unless_covering(&mut self, real: Option<&Self>) {
         let covers = real.is_some_and(|real| {
             real.hooks.iter().all(|hook| self.hooks.contains(hook))

@@ -1,6 +1,6 @@
 //! Writes the journal while a plan runs: its beginning, the progress that steps record, and its end.
 //!
-//! Each write names the version that it replaces, so it can't overwrite that of another process.
+//! Each write names the version that it replaces, so it can't overwrite another process's changes.
 
 use std::fmt;
 use std::sync::Arc;

@@ -293,7 +293,7 @@ fn granted_by(key: &str, value: &Value) -> Option<(PrivilegeKind, String)> {
 }
 
 /// The image without its tag, its digest and the prefixes that Docker Hub implies.
-fn repository_of(image: &str) -> &str {
+pub(crate) fn repository_of(image: &str) -> &str {
     let mut name = image.split('@').next().unwrap_or_default();
     // A colon before a slash belongs to the port of the registry.
     if let Some((repository, tag)) = name.rsplit_once(':')
@@ -333,4 +333,16 @@ fn as_text(value: &Value) -> String {
 
 fn digest_of(value: &Value) -> String {
     digest::sha256_prefix([value.to_string().as_bytes()], 32)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compares_images_without_their_tags() {
+        assert_eq!(repository_of("docker.io/library/rabbitmq:4@sha256:00"), "rabbitmq");
+        assert_eq!(repository_of("rabbitmq:5000/other"), "rabbitmq:5000/other");
+        assert_eq!(repository_of("hub.example:5000/rabbitmq:4"), "hub.example:5000/rabbitmq");
+    }
 }

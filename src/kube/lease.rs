@@ -116,7 +116,7 @@ impl Lease {
         machine::has_exited(&self.process) || machine::is_current(&self.process)
     }
 
-    /// Whether another program than mqctl has created the Lease.
+    /// Whether the Lease was created by something other than mqctl.
     pub(crate) fn is_foreign(&self) -> bool {
         self.process.pid.is_empty()
     }

@@ -19,7 +19,7 @@ pub const RESOURCE: &str = "rabbitmqclusters.rabbitmq.com";
 pub const MANIFEST: &str =
     "https://github.com/rabbitmq/cluster-operator/releases/download/v2.20.0/cluster-operator.yml";
 
-/// Separates the place of a manifest from the checksum that its objects must have.
+/// Separates a manifest's path or URL from the expected checksum.
 pub const CHECKSUM_PREFIX: &str = "#sha256=";
 
 /// The label of the operator's Deployment.

@@ -1,4 +1,4 @@
-//! Asks the user before mqctl runs a command, or uses something of this computer, on behalf of a
+//! Asks the user before mqctl runs a command, or reads local files or variables, on behalf of a
 //! file that someone else may have written.
 //!
 //! An approval is a file in the user's state folder, outside every checkout. Its name is a digest

@@ -54,7 +54,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         return replace_journal(context, &live, problem);
     }
 
-    // The other process has to stop before anything of its work is undone.
+    // The other process has to stop before any of its work is undone.
     let is_locked = live.lease.as_ref().is_some_and(|lease| !lease.is_expired);
     if is_locked && live.operation().is_some() {
         let plan = planner::stop_holder(&live, context.now());

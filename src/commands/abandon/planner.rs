@@ -130,7 +130,7 @@ fn remove_lock(live: &Live) -> Option<Step> {
     Some(step.done(format!("{title} removed")))
 }
 
-/// mqctl cannot see the processes of other computers.
+/// mqctl can't see processes on other computers.
 fn running_helm_warning(live: &Live) -> Option<Text> {
     let pending = live.release.get().filter(|release| release.pending())?;
     let is_holder_dead = live.lease.as_ref().is_some_and(|lease| lease.is_expired);

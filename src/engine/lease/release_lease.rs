@@ -379,7 +379,7 @@ impl<'a> ReleaseLease<'a> {
     }
 }
 
-/// Gives the process whose Lease was taken over the time to notice it, at its next renewal.
+/// Gives the previous holder time to notice, at its next renewal, that it has lost the Lease.
 #[derive(Debug)]
 pub(crate) struct WaitForHolderToStop;
 

@@ -51,7 +51,7 @@ pub struct Change {
 }
 
 impl Entry {
-    /// Makes the entry fit for the journal. `redact` masks the secrets in a string.
+    /// Truncates the entry and masks its secrets. `redact` masks the secrets in a string.
     pub(crate) fn sanitized(mut self, redact: impl Fn(&str) -> String) -> Self {
         let total = self.changes.len();
         while json_size(&self.changes) > MAX_CHANGE_BYTES {

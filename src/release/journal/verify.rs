@@ -14,7 +14,7 @@ use crate::release::state::pod::image_parts;
 use crate::system::process::CommandRunner;
 use crate::system::secret::SecretStore;
 
-/// Takes out of the state whatever the journal claims without proof. If that is a StatefulSet or a
+/// Discards any claim in the journal that can't be verified. If it concerns a StatefulSet or a
 /// pod, the whole journal becomes unusable.
 ///
 /// # Errors

@@ -88,7 +88,7 @@ impl ClusterState {
                 secrets.rotation = Some(SecretKind::Password);
                 journal.operation
             }
-            // Once the Secret has only one cookie, all that can be left is the start.
+            // Once the Secret has only one cookie, only the start can still be pending.
             Some(Operation::Plain(
                 OperationKind::RotateCookie | OperationKind::StartWithNewCookie,
             )) if secrets.rotation.is_none() => {

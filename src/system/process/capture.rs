@@ -4,7 +4,7 @@ use std::io::{self, PipeWriter, Read as _};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
-/// One output of a child process. At the limit the pipe is closed, which ends the process.
+/// A child's stdout or stderr. Reaching the limit closes the pipe, which ends the process.
 pub(super) struct Capture(Receiver<Vec<u8>>);
 
 impl Capture {

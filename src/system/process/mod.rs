@@ -49,7 +49,7 @@ const WAIT_SLICE: Duration = Duration::from_millis(200);
 /// namespace contains.
 const MOST_AT_ONCE: usize = 16;
 
-/// In bytes. A program in a pod could print without end, but even the largest export of
+/// In bytes. A program in a pod could print forever, but even the largest export of
 /// definitions is smaller than this.
 const LARGEST_OUTPUT_OF_POD: u64 = 256 << 20;
 const LARGEST_ERROR_OUTPUT: u64 = 16 << 20;

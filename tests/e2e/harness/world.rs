@@ -194,7 +194,6 @@ impl World {
         format!("{template}-{}", self.pod(ordinal))
     }
 
-    /// Returns whether the brokers use Khepri after the install.
     /// The content of the journal, or null.
     pub(crate) fn journal(&self) -> Value {
         let config_map = self.namespace.object("configmap", "mq-mqctl-journal");
@@ -202,6 +201,7 @@ impl World {
         serde_json::from_str(content).unwrap_or_default()
     }
 
+    /// Returns whether the brokers use Khepri after the install.
     pub(crate) fn is_on_khepri(&self) -> bool {
         self.has_version(KHEPRI)
     }

@@ -215,6 +215,9 @@ fn abandoning_a_restore_keeps_only_volumes_on_which_a_broker_has_started() {
         secret["metadata"]["annotations"].as_object_mut().unwrap().remove("mqctl/booted-tag");
     });
     assert!(deletes_volumes(&waiting, "filled"));
+
+    waiting.remove("cluster/secret.prodmq-mqctl-credentials");
+    assert!(!deletes_volumes(&waiting, "filled"), "mqctl didn't install this release");
 }
 
 #[test]

@@ -138,7 +138,7 @@ fn a_path_from_the_cluster_is_no_code_in_a_script() {
     }
 }
 
-/// Without the limit on its memory, a faulty mqctl would take that of the whole machine.
+/// Without a limit, a buggy mqctl could use up all of the machine's memory.
 fn run_with_little_memory(world: &World, args: &[&str]) -> Transcript {
     world.transcribe(args, &mut world.shell("ulimit -d 2000000; exec \"$0\" \"$@\"", args))
 }

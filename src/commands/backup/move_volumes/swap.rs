@@ -117,7 +117,7 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
     let name = metadata["name"].as_str().unwrap_or_default();
 
     if fetch(run, "persistentvolumeclaim", name)?.is_none() {
-        // A claim can name any volume in the cluster, also one that it will never get.
+        // A claim can name any volume in the cluster, even one that it can't bind to.
         let volume = fetch(run, "persistentvolume", volume_of(former))?.unwrap_or_default();
         let holder = &volume["spec"]["claimRef"];
         ensure!(

@@ -279,9 +279,12 @@ pub(super) fn abandon(release: &Release, state: &Live) -> Plan {
         let is_waiting = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
         let is_unfinished = restore.stage == RestoreStage::Filling || is_waiting;
 
-        // Anyone may have written the journal, so the cluster must confirm that the volumes are new.
-        let is_in_use = state.secret_annotations.booted.is_some() || state.ready().next().is_some();
-        if is_unfinished && !has_old_objects && !is_in_use {
+        // The journal may be forged, so the cluster has to confirm that the volumes are new. A real
+        // restore creates mqctl's Secret first, and that records the first boot.
+        let secret = &state.secret_annotations;
+        let has_never_booted =
+            secret.exists && secret.booted.is_none() && state.ready().next().is_none();
+        if is_unfinished && !has_old_objects && has_never_booted {
             steps.extend(removal::discard(state));
         }
         steps.push(Step::changes("end the restore", "in the journal").done("restore ended"));

@@ -116,8 +116,8 @@ fn adapt(backup: &Backup, target: &Target) -> Option<String> {
     let fields = yaml::read(&text).ok()?.value;
     let location = &backup.repository.location;
 
-    // The file of `definitions` is not here, and the volumes have its content. Later backups go
-    // where the user has found this one.
+    // The definitions file isn't on this computer, but the volumes already contain its data. Future
+    // backups go to the repository that this one came from.
     let mut changes = vec![
         (vec!["release"], target.release.as_str().into()),
         (vec!["namespace"], target.namespace.as_str().into()),

@@ -1,4 +1,4 @@
-//! Finds what a profile from the cluster or from a backup would use of this computer.
+//! Finds the local files and variables that a profile from the cluster or a backup would use.
 //!
 //! Once its file is written, mqctl treats the profile as the user's own. Even `status` would then
 //! send the value of any variable to the brokers, as their password. So the user approves these
@@ -61,7 +61,7 @@ fn inputs(fields: &Value, own_fields: &[&str]) -> Vec<String> {
         "credentials.erlangCookie.file",
     ];
 
-    // One that runs commands needs its approval when it's used.
+    // A repository that can run commands is approved separately, when it's first used.
     let repository = fields["backup"]["repository"].as_str().and_then(|it| it.parse().ok());
     if repository.is_some_and(|location: Location| !location.can_run_commands()) {
         sensitive.push("backup.repository");

@@ -144,7 +144,7 @@ pub(crate) fn parse(
     Ok(ProfileDraft { profile, text })
 }
 
-/// The folder `profiles` may not exist yet, and then no path leads through it.
+/// The folder `profiles` may not exist yet, in which case a path through it can't be resolved.
 pub(crate) fn bypass_profiles_folder(chart: &Path) -> PathBuf {
     chart.strip_prefix("profiles/..").map_or(chart.to_owned(), |rest| Path::new(".").join(rest))
 }
