@@ -19,6 +19,7 @@ use crate::release::lint::{self, LintWarning};
 use crate::release::live::Live;
 use crate::release::references::{self, Planned};
 use crate::release::refusals::refusal;
+use crate::release::state::VolumeClaim;
 use crate::text::{Text, mqctl};
 
 /// The fields of a StatefulSet's `persistentVolumeClaimRetentionPolicy`.
@@ -55,10 +56,13 @@ pub(super) fn deletion(target: &Target, spec: &StatefulSetSpec, events: &[&str])
 /// Refuses to delete pods if the brokers would come back without their data. `action` is the
 /// subject of a sentence, such as "a stop".
 pub(super) fn require_lasting_data(live: &Live, action: &str) -> Result<(), Failure> {
-    let Some(DataInPods { code, reason, fix }) = DataInPods::find(live) else { return Ok(()) };
+    DataInPods::find(live).map_or(Ok(()), |problem| Err(problem.refusal(live, action)))
+}
 
-    let message = format!("`{}` {reason}, and {action} deletes them", live.target().release);
-    Err(refusal(code, &message).hint(fix))
+/// Like [`require_lasting_data`], for an operation that keeps the pods. It accepts a deleted claim,
+/// because a backup is the way to save its data.
+pub(super) fn require_volumes(live: &Live, action: &str) -> Result<(), Failure> {
+    DataInPods::by_template(live).map_or(Ok(()), |problem| Err(problem.refusal(live, action)))
 }
 
 /// Refuses a pod template with which the brokers would no longer find their data, and would start
@@ -139,12 +143,16 @@ pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
 struct DataInPods {
     code: ErrorCode,
     /// A predicate for the name of the release.
-    reason: &'static str,
+    reason: String,
     fix: Text,
 }
 
 impl DataInPods {
     fn find(live: &Live) -> Option<Self> {
+        Self::by_template(live).or_else(|| Self::by_deleted_claim(live))
+    }
+
+    fn by_template(live: &Live) -> Option<Self> {
         if live.pods.is_empty() {
             return None;
         }
@@ -155,8 +163,34 @@ impl DataInPods {
                 ErrorCode::NodeName => "finds its data by the addresses of its pods",
                 _ => return None,
             };
-            Some(Self { code, reason, fix })
+            Some(Self { code, reason: reason.to_owned(), fix })
         })
+    }
+
+    /// Kubernetes keeps a deleted claim only until the pod that uses it is gone.
+    fn by_deleted_claim(live: &Live) -> Option<Self> {
+        let is_in_use = |claim: &&VolumeClaim| {
+            let mut volumes = live.pods.iter().flat_map(|pod| &pod.object.spec.volumes);
+            volumes.any(|volume| volume.claim() == Some(&claim.metadata.name))
+        };
+        let mut deleted = live.claims.iter().filter(|claim| {
+            claim.metadata.deletion_timestamp.is_some() && !claim.spec.volume_name.is_empty()
+        });
+        let claim = deleted.find(is_in_use)?;
+
+        let name = &claim.metadata.name;
+        Some(Self {
+            code: ErrorCode::Terminating,
+            reason: format!("keeps the deleted claim `{name}` only as long as its pods exist"),
+            fix: mqctl!["doctor", live.release().profile.name]
+                .comment("shows how to save the data"),
+        })
+    }
+
+    fn refusal(self, live: &Live, action: &str) -> Failure {
+        let Self { code, reason, fix } = self;
+        let message = format!("`{}` {reason}, and {action} deletes them", live.target().release);
+        refusal(code, &message).hint(fix)
     }
 }
 

@@ -44,7 +44,10 @@ impl<'a> Offline<'a> {
     /// The release doesn't run, or its data is not on volumes: exit 78.
     pub(crate) fn new(live: &'a Live, fate: PodFate, action: &str) -> Result<Self, Failure> {
         let manifest = &require_running_set(live.release(), live)?.manifest;
-        guards::require_lasting_data(live, action)?;
+        match fate {
+            PodFate::Stays => guards::require_volumes(live, action)?,
+            PodFate::Deleted => guards::require_lasting_data(live, action)?,
+        }
 
         let pods: Vec<&str> = live.names().pods.iter().map(String::as_str).collect();
         let guard = Arc::new(MajorityGuard::new(live, &pods, SmallQueues::Pause, false));

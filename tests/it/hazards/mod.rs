@@ -30,6 +30,7 @@ columns![
     no_volumes,
     ephemeral_volumes,
     changing_node_names,
+    deleted_claim,
     profile_with_fewer_brokers,
     profile_with_more_brokers,
     profile_with_another_version_and_storage,

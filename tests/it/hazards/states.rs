@@ -90,6 +90,21 @@ pub(super) fn changing_node_names() -> Hazard {
     Hazard { cause, ..no_volumes() }
 }
 
+/// Someone has deleted a claim, which Kubernetes keeps until its pod is gone.
+pub(super) fn deleted_claim() -> Hazard {
+    let cause = |world: &World| {
+        change(world, "persistentvolumeclaim.data-prodmq-1", |claim| {
+            claim["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+            claim["spec"]["volumeName"] = "pv-1".into();
+        });
+        change(world, "pod.prodmq-1", |pod| {
+            let claim = json!({"claimName": "data-prodmq-1"});
+            pod["spec"]["volumes"] = json!([{"name": "data", "persistentVolumeClaim": claim}]);
+        });
+    };
+    Hazard { cause, ..no_volumes() }
+}
+
 /// The deploys in the table change the pod template.
 fn replaces_pods(call: &Call) -> bool {
     calls::removes_pod(call) || calls::deploys(call)
