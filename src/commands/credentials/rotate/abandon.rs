@@ -92,7 +92,7 @@ fn plan(input: &RotationInput<'_>) -> Result<Plan, Failure> {
     let Release { profile, target, .. } = release;
 
     let restore_file =
-        Step { detail: format!("the old {kind} counts again"), ..planner::activate(input) };
+        Step { detail: format!("restores the old {kind}"), ..planner::activate(input) };
     // This comes last: until then, both secrets are kept and the rotation counts as half done.
     let remove_new =
         CredentialsSecret::new(release, state).write(format!("removes the new {kind}"));

@@ -153,7 +153,7 @@ fn risk_of_loss(source: &LiveQueue, target: &LiveQueue) -> Option<String> {
     if let Some(ttl) = facts.message_ttl {
         return Some(format!(
             "messages in {name} expire after {ttl} ms; even with a dead-letter exchange, RabbitMQ \
-             then deletes those that would return to a queue that has dropped them before"
+             deletes those that are dead-lettered in a cycle"
         ));
     }
     if facts.is_temporary {

@@ -24,7 +24,7 @@ pub(crate) fn at_most_once(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
         return None;
     }
 
-    let title = format!("{} can drop messages that expire while a broker restarts", queue.id);
+    let title = format!("{} can drop dead-lettered messages while a broker restarts", queue.id);
     let finding = Finding::information(ErrorCode::AtMostOnce, title).evidence(format!(
         "a {} queue without consumers that dead-letters at most once",
         queue.kind
