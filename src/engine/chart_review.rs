@@ -95,7 +95,7 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) 
                     is_uninstalled = true;
                     review_uninstall(context, target)?
                 }
-                Effect::RollsBack { .. } => review_rollback(context, target)?,
+                Effect::RollsBack { revision, .. } => review_rollback(context, target, *revision)?,
                 Effect::Deploys { .. } if step.has_default_chart && is_uninstalled => continue,
                 Effect::Deploys { .. } if step.has_default_chart => {
                     // This chart has neither hooks nor privileges, so it needn't be rendered.
@@ -164,9 +164,13 @@ fn review_uninstall(context: &Context, target: &Target) -> Result<Option<Review>
 
 /// A rollback applies the revision that it returns to, and runs its hooks. No profile vouches for
 /// that record, so all of its privileges count.
-fn review_rollback(context: &Context, target: &Target) -> Result<Option<Review>> {
+fn review_rollback(
+    context: &Context,
+    target: &Target,
+    revision: Option<u64>,
+) -> Result<Option<Review>> {
     let Some(last) = fetch_revision(context, target, None)? else { return Ok(None) };
-    let Some(number) = last.revision.and_then(|it| it.checked_sub(1)) else { return Ok(None) };
+    let Some(number) = revision.or_else(|| last.revision?.checked_sub(1)) else { return Ok(None) };
     let Some(previous) = fetch_revision(context, target, Some(number))? else { return Ok(None) };
 
     let mut review = Review::of_revision(Operation::Rollback, &previous, target);

@@ -36,8 +36,8 @@ impl Execution<'_> {
         self.context.tools.run(call, self.secrets)
     }
 
-    /// Runs a command that must succeed. If Helm 3 refuses a flag of Helm 4, the command runs again
-    /// without it.
+    /// Runs a command that must succeed. If an older Helm refuses it, the command runs again in
+    /// the form that this version needs.
     pub(crate) fn require(&self, call: &CommandSpec) -> Result<CommandOutput> {
         let reply = self.run(call)?;
         if reply.success() {

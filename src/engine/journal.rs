@@ -132,6 +132,14 @@ impl<'a> Journals<'a> {
             if let Some(kind) = operation.filter(|_| !must_stay) {
                 journal.operation = Some(Operation::Plain(kind.clone()));
             }
+
+            // Whoever goes on to change a restored release has accepted the restore.
+            let is_unrelated = self.operation.as_ref().is_some_and(|kind| {
+                !matches!(kind, OperationKind::Backup | OperationKind::Restore)
+            });
+            if is_unrelated && !must_stay {
+                journal.replaced = None;
+            }
         };
         for writer in &mut self.writers {
             writer.write(&begin, confirm_lock)?;

@@ -77,6 +77,9 @@ pub struct Plan {
     pub next_steps: Vec<Text>,
     /// The time limit for each wait that has no limit of its own.
     pub timeout: Duration,
+    /// Whether a wait ends early if a pod has no image or no node. Most plans keep waiting, because
+    /// a node that is under maintenance comes back.
+    pub(crate) fails_on_stuck_pods: bool,
     /// Whether the profile has `protected: true`, or the cluster records that another one had.
     /// Destructive steps then need a confirmation at a terminal: `--confirm` is not enough.
     pub protected: bool,
@@ -126,6 +129,7 @@ impl Plan {
             no_change_message: Text::default(),
             next_steps: Vec::new(),
             timeout: profile.timeouts.boot,
+            fails_on_stuck_pods: false,
             protected: profile.protected || state.secret_annotations.is_protected,
             lease: Some(LeaseRequest::on(release, state)),
             operation: None,

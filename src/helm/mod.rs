@@ -251,16 +251,24 @@ pub fn upgrade_install(
         .with_timeout(limit + Duration::from_secs(20))
 }
 
-/// Returns the command for Helm 3 if that has refused this one. It never applies on the server
-/// side, and has no flag for it.
+/// Returns the command for Helm 3 if that has refused this one.
 pub fn for_helm_3(refused: &CommandSpec, reply: &CommandOutput) -> Option<CommandSpec> {
-    if !reply.stderr.contains("unknown flag: --server-side") {
-        return None;
+    let mut command = refused.clone();
+
+    // Helm 3 never applies on the server side, and has no flag for it.
+    if reply.stderr.contains("unknown flag: --server-side") {
+        command.args.retain(|arg| arg != CLIENT_SIDE);
     }
 
-    let mut without_flag = refused.clone();
-    without_flag.args.retain(|arg| arg != CLIENT_SIDE);
-    (without_flag != *refused).then_some(without_flag)
+    // Older versions can't upgrade a release that was uninstalled with its history kept.
+    // Source: helm/helm#11553.
+    if reply.stderr.contains("has no deployed releases")
+        && let Some(limit) = command.args.iter().position(|arg| arg == "--history-max")
+    {
+        command.args.drain(limit..limit + 2);
+        command.args.splice(..2, ["install", "--replace"].map(str::to_owned));
+    }
+    (command != *refused).then_some(command)
 }
 
 /// Renders what `upgrade_install` would send, with the versions that the cluster has, and prints
@@ -453,17 +461,30 @@ pub fn repositories() -> CommandSpec {
 /// Uninstalls the release. Volumes and mqctl's Secret stay, because they do not belong to the
 /// release.
 pub fn uninstall(target: &Target) -> Op {
-    change_release(target, "uninstall", Effect::Uninstalls { release: target.release.clone() })
+    uninstall_with(target, &[])
+}
+
+/// Like [`uninstall`], but [`rollback`] can undo it.
+pub fn uninstall_keeping_history(target: &Target) -> Op {
+    uninstall_with(target, &["--keep-history"])
+}
+
+fn uninstall_with(target: &Target, flags: &[&str]) -> Op {
+    let args = [&["uninstall", &target.release], flags].concat();
+    change_release(target, &args, Effect::Uninstalls { release: target.release.clone() })
         .stopping_from(target, 0)
 }
 
-/// Rolls a release whose upgrade was interrupted back to the revision before.
-pub fn rollback(target: &Target) -> Op {
-    change_release(target, "rollback", Effect::RollsBack { release: target.release.clone() })
+/// Rolls the release back to this revision, or else to the previous one.
+pub fn rollback(target: &Target, revision: Option<u64>) -> Op {
+    let number = revision.map(|revision| revision.to_string());
+    let mut args = vec!["rollback", &target.release];
+    args.extend(number.as_deref());
+    change_release(target, &args, Effect::RollsBack { release: target.release.clone(), revision })
 }
 
-fn change_release(target: &Target, subcommand: &str, effect: Effect) -> Op {
-    let args = [subcommand, &target.release, "--timeout", "3m"];
+fn change_release(target: &Target, args: &[&str], effect: Effect) -> Op {
+    let args = [args, &["--timeout", "3m"]].concat();
     Op::new(call(target, &args), Needs::AllObjectsOfChart, effect)
         .with_timeout(Duration::from_secs(200))
 }

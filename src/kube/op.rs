@@ -60,6 +60,8 @@ pub enum Effect {
     },
     RollsBack {
         release: String,
+        /// `None` for the previous one.
+        revision: Option<u64>,
     },
     Uninstalls {
         release: String,
@@ -200,7 +202,7 @@ impl Effect {
     pub(crate) fn helm_release(&self) -> Option<&str> {
         match self {
             Self::Deploys { release, .. }
-            | Self::RollsBack { release }
+            | Self::RollsBack { release, .. }
             | Self::Uninstalls { release } => Some(release),
             Self::Isolated
             | Self::ChangesStatefulSet

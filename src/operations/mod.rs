@@ -21,3 +21,4 @@ pub(crate) mod roll;
 pub(crate) mod shutdown;
 pub(crate) mod start;
 pub(crate) mod statefulset;
+pub(crate) mod volumes;

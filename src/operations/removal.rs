@@ -1,12 +1,15 @@
-//! Uninstalls or rolls back the Helm release, and deletes brokers and volumes for good.
+//! Uninstalls or rolls back the Helm release, and removes its brokers and volumes.
 
 use super::guards::{self, WHEN_DELETED};
 use super::kubectl::{self, Grace};
+use super::shutdown::{self, Shutdown};
+use super::volumes::{BrokerVolume, SetAside};
 use super::{roll, statefulset};
 use crate::engine::{Action, Loss, Step};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::annotations::BOOTED_TAG;
+use crate::kube::helper_pod;
 use crate::kube::kubectl::{delete, remove_annotation};
 use crate::kube::objects::Kind;
 use crate::profile::Release;
@@ -30,7 +33,7 @@ pub(crate) fn purge(live: &Live, step: Step) -> Vec<Step> {
     if live.release.is_present() {
         steps.push(run_uninstall(live, step));
     }
-    steps.extend(delete_volumes(live));
+    steps.extend(delete_volumes(live, &live.claims));
     steps
 }
 
@@ -44,27 +47,92 @@ fn run_uninstall(live: &Live, mut step: Step) -> Step {
 /// changed.
 #[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
 pub(crate) fn roll_back(live: &Live, step: Step) -> Step {
-    roll::by_controller(live, step.run(helm::rollback(live.target()).stopping(&live.names().pods)))
+    roll::by_controller(
+        live,
+        step.run(helm::rollback(live.target(), None).stopping(&live.names().pods)),
+    )
+}
+
+/// Adds the rollback to a revision of a release that [`replace`] has uninstalled.
+#[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
+pub(crate) fn reinstate(live: &Live, step: Step, revision: u64) -> Step {
+    step.run(helm::rollback(live.target(), Some(revision)))
+}
+
+/// What has to survive the removal of a release, so that it can be brought back.
+#[derive(Debug, Default)]
+pub(crate) struct Kept {
+    /// These volumes are set aside. All others are deleted.
+    pub(crate) volumes: Vec<BrokerVolume>,
+    pub(crate) helm_history: bool,
 }
 
 /// Plans to delete everything except for the Secrets and the Service that mqctl keeps outside the
 /// release. Unlike a shutdown, this also works if the brokers are stuck.
 pub(crate) fn discard(live: &Live) -> Vec<Step> {
+    replace(live, &Kept::default())
+}
+
+/// Like [`discard`], but keeps what a later plan needs to bring the release back.
+pub(crate) fn replace(live: &Live, kept: &Kept) -> Vec<Step> {
     let Release { target, names, .. } = live.release();
 
-    let mut steps = Vec::from_iter(delete_brokers(live));
-    let uninstall = Step::changes("helm uninstall", "keeps the Erlang cookie and the password");
-    steps.extend(purge(live, uninstall));
+    // Brokers that have stopped in order start again without a recovery.
+    let is_ready = live.stateful_set.as_ref().is_some_and(|set| set.all_ready());
+    let mut steps = match shutdown::shut_down(live, &Shutdown::Uninstall) {
+        Ok(steps) if is_ready && !kept.volumes.is_empty() => steps,
+        _ => Vec::from_iter(delete_brokers(live)),
+    };
+
+    // This comes before Helm, because some charts would delete the claims.
+    steps.extend(set_aside(live, &kept.volumes));
+    steps.extend(uninstall_keeping(live, kept));
+
+    let mut others = live.claims.clone();
+    others.retain(|claim| !kept.volumes.iter().any(|it| it.claim == claim.metadata.name));
+    steps.extend(delete_volumes(live, &others));
 
     let notes = [&names.start_gate, &names.evidence].map(|name| Kind::ConfigMap.named(name));
     steps.push(
         Step::changes("reset mqctl's notes", "on the version and the recovery of the old volumes")
             .run(delete(target, &notes))
             .run(remove_annotation(target, &names.secret, BOOTED_TAG))
-            .record(target, Journal::forget_volumes)
+            .record(target, |journal| {
+                journal.forget_volumes();
+                journal.size_before_shutdown = None;
+            })
             .done("notes reset"),
     );
     steps
+}
+
+fn set_aside(live: &Live, volumes: &[BrokerVolume]) -> Option<Step> {
+    if volumes.is_empty() {
+        return None;
+    }
+
+    // A helper pod would keep its claim from being deleted.
+    let number = count(volumes.len(), "volume");
+    let mut step = Step::changes(format!("set {number} aside"), "their claims get other names")
+        .loses([Loss::Everything])
+        .run(helper_pod::delete(live.target(), &live.names().volume_readers));
+    for volume in volumes {
+        step = step.action(SetAside(volume.clone()));
+    }
+    Some(step.done(format!("{number} set aside")))
+}
+
+#[expect(clippy::disallowed_methods, reason = "the operations guard this call")]
+fn uninstall_keeping(live: &Live, kept: &Kept) -> Option<Step> {
+    let release = live.release.get()?;
+    let step = Step::changes("helm uninstall", "keeps the Erlang cookie and the password");
+    if !kept.helm_history {
+        return Some(run_uninstall(live, step));
+    }
+
+    // Helm refuses to uninstall a release twice.
+    let step = step.run(helm::uninstall_keeping_history(live.target()));
+    (release.status != "uninstalled").then(|| step.done("release uninstalled"))
 }
 
 /// Deletes all pods at once. A StatefulSet with `OrderedReady` would not scale down while a pod is
@@ -89,8 +157,7 @@ fn delete_brokers(live: &Live) -> Option<Step> {
 }
 
 /// Deletes the volumes, and the ConfigMap with the evidence that was saved from them.
-fn delete_volumes(live: &Live) -> Option<Step> {
-    let claims = &live.claims;
+fn delete_volumes(live: &Live, claims: &[VolumeClaim]) -> Option<Step> {
     if claims.is_empty() {
         return None;
     }

@@ -99,7 +99,7 @@ impl DerefMut for Live {
 }
 
 impl Release {
-    pub(super) fn with_size(&self, replicas: u32) -> Self {
+    pub(crate) fn with_size(&self, replicas: u32) -> Self {
         // A Deployment has no numbered pods, and discovery has already found its only broker.
         if replicas == self.profile.replicas || self.profile.is_deployment() {
             return self.clone();

@@ -95,15 +95,23 @@ impl<'a> Quotas<'a> {
     }
 }
 
-/// For a plan that deletes the `old` claims, and then creates those of the profile.
+/// For a plan that creates the claims of the profile, after it has deleted some of the old ones and
+/// set others aside.
 pub(crate) fn require_room_to_replace(
     tools: &CommandRunner,
     release: &Release,
-    old: &[VolumeClaim],
+    deleted: &[VolumeClaim],
+    set_aside: &[VolumeClaim],
 ) -> Result<()> {
-    let Some(first) = old.first() else { return Ok(()) };
-    let added = vec![Volume::instead_of(first, release); release.names.claims.len()];
-    let removed: Vec<Volume> = old.iter().map(Volume::of).collect();
+    let Some(first) = deleted.iter().chain(set_aside).next() else { return Ok(()) };
+    let mut added = vec![Volume::instead_of(first, release); release.names.claims.len()];
+    let removed: Vec<Volume> = deleted.iter().map(Volume::of).collect();
+
+    // A volume has two claims while it's being renamed, and any of them may have to be.
+    if !set_aside.is_empty() {
+        let all = set_aside.iter().map(Volume::of).chain(added.clone());
+        added.extend(all.max_by_key(|volume| volume.bytes));
+    }
 
     if added != removed {
         Quotas::fetch(tools, &release.target)?.require_room(&added, &removed)?;

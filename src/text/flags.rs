@@ -30,8 +30,8 @@ const KUBECTL: Flags = Flags {
 
 const HELM: Flags = Flags {
     switches: "--all --all-namespaces --deployed --dry-run --failed --include-crds --install \
-               --is-upgrade --no-hooks --pending --short --superseded --uninstalled \
-               --uninstalling --untar --versions",
+               --is-upgrade --keep-history --no-hooks --pending --replace --short --superseded \
+               --uninstalled --uninstalling --untar --versions",
     before_value: "--api-versions --filter --history-max --kube-context --kube-version \
                    --kubeconfig --namespace --output --revision --show-only --timeout --values \
                    --version",

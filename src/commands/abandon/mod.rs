@@ -27,8 +27,9 @@ mod planner;
 ///
 /// Use this if you don't want to finish what a killed or failed command has begun. mqctl starts the
 /// brokers that it has stopped, restores a deleted StatefulSet, rolls back an interrupted Helm
-/// operation, and returns to the old password or Erlang cookie. The plan shows which of these are
-/// needed. If another command has to follow, such as `mqctl install`, mqctl prints it.
+/// operation, returns to the old password or Erlang cookie, and brings back the cluster from before
+/// a restore. The plan shows which of these are needed. If another command has to follow, such as
+/// `mqctl install`, mqctl prints it.
 ///
 /// This also takes the lock away from an mqctl process that hangs, and replaces a damaged journal.
 /// A process that was killed doesn't need that: the next command takes over its lock, at once on
@@ -69,6 +70,16 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         live = observe(context, &release)?;
     }
 
+    // The end of a restore counts as an installation.
+    let is_restoring = match live.operation() {
+        Some(OperationKind::Restore) => true,
+        Some(OperationKind::Install) => live.journal.replaced.is_some(),
+        _ => false,
+    };
+    if is_restoring && let Some(exit_code) = backup::restore::abandon::run(context, &release)? {
+        return Ok(exit_code);
+    }
+
     let plan = match live.operation() {
         Some(OperationKind::Recover) => return recover::abandon(context, name),
         Some(OperationKind::RotatePassword | OperationKind::RotateCookie) => {
@@ -76,7 +87,6 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         }
         Some(OperationKind::Backup) => backup::create::abandon(context, &release)?,
         Some(OperationKind::MoveVolumes) => backup::move_volumes::settle(context, &release)?,
-        Some(OperationKind::Restore) => backup::restore::abandon(context, &release)?,
         _ => return undo(context, live),
     };
     context.run_plan(&Plan { command: "abandon", ..plan }, &mut SecretStore::default())
@@ -121,6 +131,14 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
         && let Some(plan) = backup::verify::abandon(context, &release)?
     {
         return context.run_plan(&Plan { command: "abandon", ..plan }, &mut SecretStore::default());
+    }
+
+    // A restore that has ended with missing messages can still be undone.
+    if plan.steps.is_empty()
+        && live.journal.replaced.is_some()
+        && let Some(exit_code) = backup::restore::abandon::run(context, &release)?
+    {
+        return Ok(exit_code);
     }
     require_permissions_for(plan.ops(), &live, &release.target)?;
 

@@ -141,7 +141,7 @@ fn prepare(
 
     let offer = offer::before_loss(release, &state).filter(|_| !is_replaced);
     if !is_replaced {
-        quota::require_room_to_replace(&context.tools, release, &state.claims)?;
+        quota::require_room_to_replace(&context.tools, release, &state.claims, &[])?;
     }
 
     // The installation is planned for the cluster as the deletion leaves it.

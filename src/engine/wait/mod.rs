@@ -10,8 +10,7 @@ use super::Condition;
 use super::execution::{CONTINUE, Execution, timed_out};
 use crate::error::code::ErrorCode;
 use crate::error::{self, ErrorKind, Failure};
-use crate::kube::objects::pod;
-use crate::kube::{kubectl, objects};
+use crate::kube::{helper_pod, kubectl, objects};
 use crate::rabbitmq::BootPhase::{RecoveringQueues, StartupComplete, WaitingForTables};
 use crate::release::state::{BrokerPod, BrokerSet, PodState};
 use crate::system::clock;
@@ -20,10 +19,12 @@ use crate::system::units::format_duration;
 use failed_starts::FailedStarts;
 use not_ready::{fails_again, not_ready};
 use rollout::Rollout;
+use stuck_pods::StuckPods;
 
 mod failed_starts;
 mod not_ready;
 mod rollout;
+mod stuck_pods;
 
 /// The shortest pause between two checks. A check starts one or two kubectl processes, and each
 /// takes 0.1 s of CPU time.
@@ -67,6 +68,7 @@ fn until(
 ) -> Result<()> {
     let mut last = None;
     let mut failed_starts = FailedStarts::default();
+    let mut stuck_pods = StuckPods::default();
     let reached = poll(run, run.plan.timeout, || {
         let Some(rollout) = Rollout::fetch(run, last.as_ref())? else { return Ok(None) };
         for pod in rollout.pods.iter().filter(|pod| is_shown(pod)) {
@@ -75,6 +77,7 @@ fn until(
                 run.progress.clear_pods();
                 return Err(fails_again(run, &rollout, pod));
             }
+            stuck_pods.check(run, pod).inspect_err(|_| run.progress.clear_pods())?;
         }
         Ok(Some(is_done(last.insert(rollout))))
     })?;
@@ -146,10 +149,14 @@ fn until_phase(run: &Execution<'_>, name: &str, phase: &str, limit: Duration) ->
     let target = &run.plan.target;
     let get = kubectl::get(target, &[format!("pod/{name}")]);
 
+    let mut stuck_pods = StuckPods::default();
     let reached = poll(run, limit, || {
         let Some(pods) = fetch_objects(run, &get)? else { return Ok(None) };
         let Some(object) = pods.first() else { return Ok(Some(false)) };
-        let pod::Pod { status, .. } = objects::read(object)?;
+        let pod = BrokerPod::read(object, helper_pod::CONTAINER)?;
+        stuck_pods.check(run, &pod)?;
+
+        let status = pod.object.status;
         if status.phase != "Failed" {
             return Ok(Some(status.phase == phase));
         }

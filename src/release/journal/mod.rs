@@ -13,7 +13,7 @@ use crate::system::timestamp::Timestamp;
 use crate::system::units::is_dns_name;
 
 pub use history::{Change, Entry, Outcome};
-pub use operation::{Migration, Operation, Rebuild, Restore, RestoreStage, Stop};
+pub use operation::{Migration, Operation, Rebuild, ReplacedRelease, Restore, RestoreStage, Stop};
 pub use recovery::{RecoveryInProgress, TimedOutStrategy};
 pub use saved_stateful_set::SavedStatefulSet;
 pub use stored::{Problem, StoredJournal};
@@ -48,6 +48,9 @@ pub struct Journal {
     pub stop: Option<Stop>,
     /// Set while the messages are being moved to another release, and afterwards.
     pub migration: Option<Migration>,
+    /// Set while the volumes from before a restore are kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<ReplacedRelease>,
     pub timed_out_strategy: Option<TimedOutStrategy>,
     pub last_backup: Option<BackupNote>,
     pub failed_backup: Option<Timestamp>,
@@ -113,6 +116,7 @@ impl Journal {
             ("replacedSecrets", self.replaced_secrets.iter().all(|name| is_dns_name(name))),
             ("stop", self.stop.as_ref().is_none_or(|stop| is_size(stop.replicas))),
             ("migration", self.migration.as_ref().is_none_or(Migration::is_valid)),
+            ("replaced", self.replaced.as_ref().is_none_or(ReplacedRelease::is_valid)),
         ];
         fields.into_iter().find(|(_, is_valid)| !is_valid).map(|(field, _)| field)
     }

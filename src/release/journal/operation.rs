@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::context::operation::OperationKind;
 use crate::release::live::MAX_BROKERS;
 use crate::release::state::backup::BackupNote;
+use crate::release::state::is_tag;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{ReleaseName, is_dns_name};
 use crate::text::printable::one_line;
@@ -80,8 +81,6 @@ pub struct Rebuild {
 #[serde(rename_all = "camelCase")]
 pub struct Restore {
     pub backup: BackupNote,
-    /// See [`Rebuild::old_objects`].
-    pub old_objects: Vec<String>,
     pub stage: RestoreStage,
     /// The user has agreed that shovels and federation links start.
     pub starts_links: bool,
@@ -90,11 +89,39 @@ pub struct Restore {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RestoreStage {
+    /// The present release is being removed, to make room for the backup or for the old release.
+    Clearing,
     Filling,
     /// All volumes have their data. From now on clients may add to it, so it is never replaced.
     Filled,
     /// The brokers run, and their messages have been compared with the backup.
     Counted,
+}
+
+/// The release from before a restore, which `mqctl abandon` can bring back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplacedRelease {
+    /// The backup that has replaced it.
+    pub backup: BackupNote,
+    /// The names of its PersistentVolumes.
+    pub volumes: Vec<String>,
+    /// `None` unless Helm had deployed the release.
+    pub revision: Option<u64>,
+    /// The number of brokers, if all of them were ready.
+    pub ready_brokers: Option<u32>,
+    /// The tags that mqctl's Secret had recorded for the volumes.
+    pub image_tag: Option<String>,
+    pub booted_tag: Option<String>,
+}
+
+impl ReplacedRelease {
+    pub(super) fn is_valid(&self) -> bool {
+        !self.volumes.is_empty()
+            && self.volumes.iter().all(|name| is_dns_name(name))
+            && self.ready_brokers.is_none_or(|brokers| (1..=MAX_BROKERS).contains(&brokers))
+            && self.image_tag.iter().chain(&self.booted_tag).all(|tag| is_tag(tag))
+    }
 }
 
 /// Who stopped the brokers with `mqctl stop`.

@@ -153,6 +153,25 @@ impl BrokerPod {
         }
     }
 
+    /// Why the pod can't start, if waiting is unlikely to help.
+    pub(crate) fn obstacle(&self) -> Option<PodState> {
+        match &self.state {
+            // Provisioning a volume may take minutes.
+            PodState::Unschedulable(reason) if reason.contains("PersistentVolumeClaims") => None,
+            PodState::Unschedulable(_) | PodState::Rejected(_) | PodState::Unstartable(_) => {
+                Some(self.state.clone())
+            }
+            _ => {
+                let status = &self.object.status;
+                let mut all =
+                    status.init_container_statuses.iter().chain(&status.container_statuses);
+                let error =
+                    all.find_map(|container| image_error(container.state.waiting.as_ref()?));
+                error.map(PodState::ImagePullFailed)
+            }
+        }
+    }
+
     /// Whether the broker is stuck, or boots again after a start that failed. Between two
     /// back-offs, a broker that cannot start looks like one that boots.
     pub fn fails_to_start(&self) -> bool {

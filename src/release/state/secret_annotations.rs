@@ -78,7 +78,7 @@ impl SecretAnnotations {
 }
 
 /// A recovery appends the tag to the image repository, where a `/` would lead to another image.
-fn is_tag(text: &str) -> bool {
+pub(crate) fn is_tag(text: &str) -> bool {
     text.chars().all(|c| is_name_char(c) || matches!(c, '@' | ':'))
 }
 

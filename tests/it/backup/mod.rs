@@ -1,5 +1,7 @@
 //! The plans and the refusals of `backup`. The end-to-end tests copy and restore real data.
 
+mod old_release;
+
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
@@ -194,7 +196,7 @@ pub fn backup_note() -> Value {
 
 /// The operation of a restore that was interrupted at this stage.
 pub fn restore_at(stage: &str) -> Value {
-    json!({"restore": {"backup": backup_note(), "oldObjects": [], "stage": stage, "startsLinks": false}})
+    json!({"restore": {"backup": backup_note(), "stage": stage, "startsLinks": false}})
 }
 
 #[test]

@@ -19,9 +19,9 @@ use crate::engine::{Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::kube::{helper_pod, kubectl};
 use crate::operations::offline::{self, Offline, PodFate};
+use crate::operations::volumes::{check_permission, old_claims_selector};
 use crate::profile::{Profile, Release};
 use crate::release::drift;
 use crate::release::observe::require_permissions_for;
@@ -32,7 +32,7 @@ use crate::system::process::StdinPart;
 use crate::system::units::count;
 use crate::text::{Text, mqctl, text};
 use crate::ui::output::{self, format_age, format_bytes};
-use swap::{OLD_VOLUME_OF, SwapVolumes};
+use swap::SwapVolumes;
 
 mod swap;
 
@@ -87,7 +87,7 @@ pub(crate) fn plan(
     }
     steps.push(log_in(release));
 
-    let selector = format!("--selector={}", old_volumes(target));
+    let selector = format!("--selector={}", old_claims_selector(target));
     let delete_old = target.kubectl(&["delete", "pvc", &selector]);
     let away = if names.pods.len() < 3 { "all queues are" } else { "its classic queues are" };
     let largest = copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
@@ -158,11 +158,6 @@ pub(crate) fn clean_up(context: &Context, release: &Release) {
     }
 }
 
-/// The selector of the claims that moves have left.
-pub(crate) fn old_volumes(target: &Target) -> String {
-    format!("{OLD_VOLUME_OF}={}", target.release)
-}
-
 fn new_plan(context: &Context, release: &Release, state: &ClusterState, steps: Vec<Step>) -> Plan {
     Plan {
         operation: Some(OperationKind::MoveVolumes),
@@ -217,12 +212,10 @@ fn with_disk_limit(step: Step, release: &Release, pod: &str) -> Step {
     ))
 }
 
-/// This permission is for the whole cluster, so the check of the others does not cover it.
 fn require_permission(release: &Release, claims: &[&VolumeClaim]) -> Step {
-    let mut args = vec!["patch", "persistentvolume", "--dry-run=server", "--patch={}"];
-    args.extend(claims.iter().map(|claim| claim.spec.volume_name.as_str()));
+    let volumes: Vec<&str> = claims.iter().map(|claim| claim.spec.volume_name.as_str()).collect();
     Step::reads("check the permission", "to patch PersistentVolumes")
-        .run(Op::unchecked(kubectl::call(&release.target, &args)))
+        .run(check_permission(&release.target, &volumes))
         .done("permission checked")
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use clap::Args;
+use serde_json::{Value, json};
 
 use super::RepositoryArgs;
 use super::archive::CheckArchives;
@@ -16,29 +17,34 @@ use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
-use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{kind, name};
 use crate::profile::Release;
 use crate::rabbitmq::inventory;
+use crate::release::credentials;
 use crate::release::journal::{self, Rebuild, RestoreStage};
 use crate::release::render::render_chart;
 use crate::release::state::ClusterState;
-use crate::release::{credentials, quota};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::yaml;
 use crate::ui::output::{self, format_bytes};
+use old_release::OldRelease;
 use planner::Restore;
 use saved_profile::SavedProfile;
 
+pub(crate) mod abandon;
 mod checks;
+mod old_release;
 mod planner;
 mod saved_profile;
+mod trial_pod;
 
 /// Install the release with the data of a backup
 ///
 /// Checks the backup, fills new volumes, and starts the newest copy first. Then mqctl checks the
 /// health, and counts the messages of each queue. If the profile does not exist, it is restored too.
 ///
-/// An existing release is deleted with its volumes. That needs the release name, typed or as
+/// The volumes of an existing release are deleted only once the counts agree. Until then,
+/// `mqctl abandon` brings the old cluster back. Replacing a release needs its name, typed or as
 /// --confirm, and so does installing the profile of a backup.
 /// The same command finishes an interrupted restore. Exit code 3 means that messages are missing.
 #[derive(Debug, Args)]
@@ -81,36 +87,37 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
 
     let same = interrupted.as_ref().filter(|note| note.backup.id == backup.entry.id);
     if let Some(progress) = same
-        && progress.stage != RestoreStage::Filling
+        && matches!(progress.stage, RestoreStage::Filled | RestoreStage::Counted)
         && state.stateful_set.is_some()
     {
         let mut plan = match progress.stage {
-            RestoreStage::Filled => restore.resume(&state, progress),
+            RestoreStage::Filled => {
+                restore.resume(&state, &OldRelease::fetch_recorded(context, &state)?, progress)
+            }
             _ => Plan::new("backup restore", release, &state, Vec::new()),
         };
         if let Some(saved) = &saved_profile {
             saved.add_to(&mut plan)?;
         }
-        return resume(context, &restore, plan, &mut credentials.secrets);
+        let exit_code = resume(context, &restore, plan, &mut credentials.secrets)?;
+        old_release::report_kept_volumes(context, release);
+        return Ok(exit_code);
     }
 
     // mqctl runs all checks before it changes the cluster.
     let rendered = render_chart(&context.tools, &context.cache()?, release, &state)?;
     helm::read_template(&rendered)?;
     checks::require_fitting(release, backup, &rendered.stdout)?;
-    quota::require_room_to_replace(&context.tools, release, &state.claims)?;
     if id.is_none() {
         checks::require_own(release, &state, backup, &args.place.flag())?;
     }
     let has_agreed = args.start_links || same.is_some_and(|note| note.starts_links);
     let links = checks::starting_links(context, release, backup, &rendered.stdout, has_agreed)?;
+    let old_release = OldRelease::fetch(context, release, &state, backup)?;
 
     let note = journal::Restore {
         backup: backup.note(),
-        old_objects: interrupted
-            .filter(|it| it.stage == RestoreStage::Filling)
-            .map_or_else(|| rebuild::planner::identities(&state), |it| it.old_objects),
-        stage: RestoreStage::Filling,
+        stage: RestoreStage::Clearing,
         starts_links: links.is_some(),
     };
     let lost_messages = count_existing(context, release, &state)?;
@@ -124,18 +131,21 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     prepared.plan.notes.lost_messages = lost_messages;
     prepared.plan.warnings.extend(links);
     let objects = with_stateful_sets(&yaml::parse_documents(&rendered.stdout));
-    let new_set = StatefulSet::find(&objects, &release.names.stateful_set)?.unwrap_or_default();
-    let mut plan = restore.plan(prepared.plan, &old, &new_set.spec, &note)?;
+    let is_broker_set =
+        |it: &Value| kind(it) == "StatefulSet" && name(it) == release.names.stateful_set;
+    let new_set = objects.into_iter().find(is_broker_set).unwrap_or_else(|| json!({}));
+    let mut plan = restore.plan(prepared.plan, &old, &old_release, &new_set, &note)?;
     if let Some(saved) = &saved_profile {
         saved.add_to(&mut plan)?;
     }
 
-    match context
-        .run_secondary_plan(&check_archives(release, backup), &mut SecretStore::default())?
-    {
-        ExitCode::Success => context.run_plan(&plan, &mut prepared.found.secrets),
-        failed => Ok(failed),
+    let check = check_archives(release, backup);
+    let mut exit_code = context.run_secondary_plan(&check, &mut SecretStore::default())?;
+    if exit_code == ExitCode::Success {
+        exit_code = context.run_plan(&plan, &mut prepared.found.secrets)?;
+        old_release::report_kept_volumes(context, release);
     }
+    Ok(exit_code)
 }
 
 /// Finishes a restore whose volumes are filled. The rest of the profile, such as the passwords of
@@ -165,10 +175,6 @@ fn resume(
         ExitCode::Success => Ok(outcome),
         failed => Ok(failed),
     }
-}
-
-pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
-    Ok(planner::abandon(release, &rebuild::fetch_release(context, release)?))
 }
 
 fn count_existing(

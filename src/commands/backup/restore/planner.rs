@@ -6,8 +6,10 @@ use std::mem;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::old_release::OldRelease;
+use super::trial_pod;
 use crate::chart::{ChartRef, ResourceNames};
 use crate::commands::backup::archive::Unpack;
 use crate::commands::backup::counts;
@@ -15,22 +17,21 @@ use crate::commands::backup::repository::Backup;
 use crate::commands::backup::volumes::{self, Volumes};
 use crate::commands::deploy::planner::log_in;
 use crate::commands::deploy::steps::read_back;
-use crate::commands::rebuild::planner::identities;
 use crate::engine::execution::Execution;
 use crate::engine::journal::record;
-use crate::engine::{Action, Condition, Plan, Step, Task, operator};
+use crate::engine::{Action, Condition, Plan, Step, Task, create_secret, operator};
 use crate::error::Failure;
 use crate::kube::annotations::BOOTED_TAG;
 use crate::kube::helper_pod;
-use crate::kube::objects::Kind;
-use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
+use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
 use crate::operations::{removal, shutdown, start};
 use crate::profile::Release;
 use crate::rabbitmq::broker::Function;
-use crate::release::journal::{self, Operation, RestoreStage};
+use crate::release::journal::{self, Journal, Operation, RestoreStage};
 use crate::release::live::Live;
 use crate::release::observe::StateQuery;
 use crate::system::process::StdinPart;
@@ -45,45 +46,42 @@ pub(super) struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// `install` is the installation on the cluster without the objects in `old`. `spec` is that of
-    /// the StatefulSet that it creates.
+    /// `install` is the installation on the cluster without the objects in `old`. `new_set` is the
+    /// StatefulSet that it creates.
     pub(super) fn plan(
         &self,
         mut install: Plan,
         old: &Live,
-        spec: &StatefulSetSpec,
+        old_release: &OldRelease,
+        new_set: &Value,
         note: &journal::Restore,
     ) -> Result<Plan> {
         let backup = self.backup;
-        let mut steps = mem::take(&mut install.steps);
-        let comparison = steps.pop_if(|step| step.is(read_back::STEP));
-        let helm = steps
+        let mut before_helm = mem::take(&mut install.steps);
+        let comparison = before_helm.pop_if(|step| step.is(read_back::STEP));
+        let helm = before_helm
             .iter()
             .position(operator::deploys)
             .context("the installation has no Helm step")?;
-        let after_helm = steps.split_off(helm + 1);
-        let helm = steps.pop();
+        let after_helm = before_helm.split_off(helm + 1);
+        let helm = before_helm.pop();
 
-        let begin = Step::changes("note the restore", "so that the same command can finish it")
-            .action(self.record(note, RestoreStage::Filling))
-            .done("restore noted");
-        if old.release.is_present() || old.has_existing_data() {
-            steps.push(begin);
-            steps.extend(removal::discard(old));
-        } else if old.secret_annotations.booted.is_some() {
-            // The volumes that this annotation describes have been deleted by hand.
-            let Release { target, names, .. } = self.release;
-            steps.push(begin.run(kubectl::remove_annotation(target, &names.secret, BOOTED_TAG)));
-        } else {
-            steps.push(begin);
-        }
+        // Creating the Secret also creates the Lease. Nothing else may change before the trial.
+        let mut steps: Vec<Step> =
+            before_helm.extract_if(.., |step| step.is(create_secret::STEP)).collect();
+        steps.extend(trial_pod::step(self.release, old, new_set));
+        steps.push(self.begin(old_release, note));
+        steps.extend(before_helm);
+
+        steps.extend(self.make_room(old, old_release, note));
         steps.extend(self.hold_back());
         steps.extend(helm);
 
-        steps.push(self.create_volumes(spec)?);
+        steps.push(self.create_volumes(&objects::read::<StatefulSet>(new_set)?.spec)?);
         steps.extend(self.fill_volumes(note));
         steps.extend(self.start(old, 0));
         steps.push(counts::compare(backup));
+        steps.extend(old_release.delete_volumes());
         steps.push(self.finish(note));
 
         steps.extend(after_helm);
@@ -91,19 +89,77 @@ impl Restore<'_> {
 
         install.warnings.extend(self.warnings());
         install.next_steps.insert(0, self.result().into());
-        Ok(Plan { command: "backup restore", summary: self.summary(), steps, ..install })
+        Ok(Plan {
+            command: "backup restore",
+            summary: self.summary(),
+            steps,
+            fails_on_stuck_pods: true,
+            ..install
+        })
     }
 
     /// Plans what is left of the restore itself when all volumes are filled. An installation follows.
-    pub(super) fn resume(&self, state: &Live, note: &journal::Restore) -> Plan {
+    pub(super) fn resume(
+        &self,
+        state: &Live,
+        old_release: &OldRelease,
+        note: &journal::Restore,
+    ) -> Plan {
         let running = state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
         let mut steps = self.start(state, running);
         steps.push(counts::compare(self.backup));
+        steps.extend(old_release.delete_volumes());
         steps.push(self.finish(note));
         steps.push(Step::reads("all brokers ready", "").wait(Condition::AllReady));
         steps.push(log_in(self.release));
 
-        Plan { summary: self.summary(), ..Plan::new("backup restore", self.release, state, steps) }
+        Plan {
+            summary: self.summary(),
+            fails_on_stuck_pods: true,
+            ..Plan::new("backup restore", self.release, state, steps)
+        }
+    }
+
+    fn begin(&self, old_release: &OldRelease, note: &journal::Restore) -> Step {
+        let operation = Operation::Restore(note.clone());
+        let replaced = old_release.record.clone();
+
+        let mut step = Step::changes("note the restore", "so that it can be finished or abandoned");
+        if replaced.is_some() {
+            step.warnings.push(text![
+                "the old volumes are kept until the message counts agree; until then, this brings \
+                 the old cluster back: ",
+                mqctl!["abandon", self.release.profile.name]
+            ]);
+        }
+
+        let begin = move |journal: &mut Journal| {
+            journal.operation = Some(operation.clone());
+            journal.replaced.clone_from(&replaced);
+        };
+        step.record(&self.release.target, begin).done("restore noted")
+    }
+
+    /// Removes the old release. Any volume that appears after these steps belongs to the restore.
+    fn make_room(
+        &self,
+        old: &Live,
+        old_release: &OldRelease,
+        note: &journal::Restore,
+    ) -> Vec<Step> {
+        let Release { target, names, .. } = self.release;
+
+        let mut steps = Vec::new();
+        let mut last = Step::changes("note the progress", "in the journal").done("progress noted");
+        if old.release.is_present() || old.has_existing_data() {
+            steps = removal::replace(old, &old_release.kept);
+        } else {
+            // The volumes that this annotation describes may have been deleted by hand.
+            last = last.run(kubectl::remove_annotation(target, &names.secret, BOOTED_TAG));
+        }
+
+        steps.push(last.action(self.record(note, RestoreStage::Filling)));
+        steps
     }
 
     fn summary(&self) -> String {
@@ -265,34 +321,5 @@ impl Task for CreateHelperPods {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": pods});
         let apply = self.apply(vec![StdinPart::Text(list.to_string())]);
         run.require(apply.command()).map(drop)
-    }
-}
-
-/// Volumes from before the restore stay, and so do those on which a broker has started. Others are
-/// deleted even if they are filled, because any other command would start their brokers together.
-pub(super) fn abandon(release: &Release, state: &Live) -> Plan {
-    let name = &release.profile.name;
-
-    let mut steps = Vec::new();
-    if let Some(restore) = state.journal.restore() {
-        let has_old_objects = identities(state).iter().any(|id| restore.old_objects.contains(id));
-        let is_waiting = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
-        let is_unfinished = restore.stage == RestoreStage::Filling || is_waiting;
-
-        // The journal may be forged, so the cluster has to confirm that the volumes are new. A real
-        // restore creates mqctl's Secret first, and that records the first boot.
-        let secret = &state.secret_annotations;
-        let has_never_booted =
-            secret.exists && secret.booted.is_none() && state.ready().next().is_none();
-        if is_unfinished && !has_old_objects && has_never_booted {
-            steps.extend(removal::discard(state));
-        }
-        steps.push(Step::changes("end the restore", "in the journal").done("restore ended"));
-    }
-
-    Plan {
-        summary: "abandon the restore".to_owned(),
-        next_steps: vec![text!["Abandoned. Next: ", mqctl!["install", name]]],
-        ..Plan::new("backup restore", release, state, steps).abandoning()
     }
 }

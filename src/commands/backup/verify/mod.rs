@@ -51,6 +51,7 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
     let release = Release { target: scratch::target(&live.target), ..live.clone() };
     let plan_of = |steps| Plan {
         lease: None,
+        fails_on_stuck_pods: true,
         timeout: context.timeout_or(live.profile.timeouts.boot),
         ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
     };

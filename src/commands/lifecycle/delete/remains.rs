@@ -6,7 +6,6 @@ use anyhow::{Result, ensure};
 use serde_json::Value;
 
 use crate::chart::ResourceNames;
-use crate::commands::backup::move_volumes;
 use crate::commands::definitions::backup_folder::BackupFolder;
 use crate::context::Context;
 use crate::context::globals::Globals;
@@ -16,6 +15,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::{self, Kind, ObjectName};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::operations::volumes;
 use crate::profile::{self, Layers, Release};
 use crate::release::observe::require_readable;
 use crate::release::state::ClusterState;
@@ -48,21 +48,14 @@ impl<'a> Remains<'a> {
             &profile.authority_secret(),
         ];
         let get = kubectl::get(target, &wanted.map(|name| format!("secret/{name}")));
-        let selector = move_volumes::old_volumes(target);
-        let old_volumes = kubectl::call(
-            target,
-            &["get", "persistentvolumeclaims", "--selector", &selector, "--output", "json"],
-        );
+        let reply = context.tools.run(&get, &SecretStore::default())?;
+        require_readable(&reply)?;
 
-        let mut objects = Vec::new();
-        for reply in context.tools.run_all(&[get, old_volumes], &SecretStore::default()) {
-            let reply = reply?;
-            require_readable(&reply)?;
-            objects.extend(
-                kubectl::items(&reply)
-                    .iter()
-                    .filter_map(|it| Some(Kind::of(it)?.named(objects::name(it)))),
-            );
+        let secrets = kubectl::items(&reply);
+        let mut objects: Vec<_> =
+            secrets.iter().map(|secret| Kind::Secret.named(objects::name(secret))).collect();
+        for claim in volumes::fetch_old_claims(context, target)? {
+            objects.push(Kind::PersistentVolumeClaim.named(&claim.metadata.name));
         }
 
         let mut files = secrets_file::all_of(&profile.path, &profile.name);

@@ -59,9 +59,9 @@ pub(super) fn bad_input(release: &mut Release) {
 fn refuses_what_exceeds_a_quota(world: &mut World) {
     world.namespace.limit("requests.storage=2Gi");
     world.set_field("/storage/size", json!("3Gi"));
-    for command in [&RESTORE[..], &["rebuild", NAME, "--confirm", NAME]] {
-        world.mqctl(command).expect(78).assert_stderr(&["`requests.storage` of 3", "storage.size"]);
-    }
+    let rebuild = world.mqctl(&["rebuild", NAME, "--confirm", NAME]);
+    rebuild.expect(78).assert_stderr(&["`requests.storage` of 3", "storage.size"]);
+    world.mqctl(&RESTORE).expect(78).assert_stderr(&["`requests.storage` of 7", "--purge"]);
 
     world.namespace.limit("persistentvolumeclaims=2");
     world.set_field("/storage/size", json!("900Mi"));

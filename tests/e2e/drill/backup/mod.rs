@@ -5,6 +5,7 @@ mod failures;
 mod forged;
 mod isolation;
 mod object_store;
+mod old_release;
 mod volumes;
 
 use serde_json::json;
@@ -32,6 +33,10 @@ pub(crate) fn tests() -> Vec<Test> {
     let ledger = |name: &str, setup| {
         test(&format!("ledger, {name}"), setup, |release| assert_eq!(round_trip(release), [""; 0]))
     };
+    let way_back = |name: &str, setup| {
+        let name = format!("abandon after missing messages, {name}");
+        test(&name, setup, old_release::abandon_after_missing_messages).long()
+    };
 
     vec![
         ledger("3 on Khepri", builtin(KHEPRI, 3)),
@@ -50,6 +55,12 @@ pub(crate) fn tests() -> Vec<Test> {
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
         test("a forged backup", builtin(KHEPRI, 1), forged::profile_and_manifest).long(),
         test("kills", builtin(KHEPRI, 1), failures::kills).long(),
+        test("pods that can't start", builtin(KHEPRI, 1), old_release::pods_that_cannot_start)
+            .long(),
+        test("abandon after kills", builtin(KHEPRI, 1), old_release::abandon_after_kills).long(),
+        way_back("3 on Mnesia", builtin(MNESIA, 3)),
+        way_back("operator", operator(1)),
+        way_back("chart bitnami", family(Family::Bitnami, 1)),
         test("verify is isolated", builtin(KHEPRI, 3), isolation::traps).long(),
         test("schedule and S3", builtin(KHEPRI, 1), object_store::schedule_and_second_cluster)
             .long()

@@ -1,0 +1,67 @@
+//! Ends a wait early if a pod won't start until someone changes the profile or the cluster.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+
+use super::not_ready::cause;
+use crate::engine::execution::Execution;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::Event;
+use crate::kube::{kubectl, objects};
+use crate::release::state::{BrokerPod, PodState};
+use crate::text::printable::one_line;
+
+/// Seconds. That's enough for the kubelet to retry a pull, and for an autoscaler to see the pod.
+const PATIENCE: i64 = 15;
+
+/// The events with which the Cluster Autoscaler and Karpenter announce a new node for a pod.
+const NODE_IS_COMING: [&str; 2] = ["TriggeredScaleUp", "Nominated"];
+
+/// The pods that are stuck, with the time at which the wait first saw that.
+#[derive(Default)]
+pub(super) struct StuckPods(BTreeMap<String, i64>);
+
+impl StuckPods {
+    /// # Errors
+    /// The pod has been stuck for a while, and the plan doesn't wait for such pods: exit 75.
+    pub(super) fn check(&mut self, run: &Execution<'_>, pod: &BrokerPod) -> Result<()> {
+        let Some(obstacle) = pod.obstacle().filter(|_| run.plan.fails_on_stuck_pods) else {
+            self.0.remove(&pod.name);
+            return Ok(());
+        };
+
+        let now = run.context.now().as_second();
+        let since = *self.0.entry(pod.name.clone()).or_insert(now);
+        if now - since < PATIENCE {
+            return Ok(());
+        }
+
+        let (reason, advice) = match &obstacle {
+            PodState::Unschedulable(_) if awaits_node(run, pod)? => return Ok(()),
+            PodState::Unschedulable(message) => {
+                (format!("fits on no node: {message}"), "check its placement and resources")
+            }
+            PodState::ImagePullFailed(message) => {
+                (format!("can't pull an image: {message}"), "check `image`")
+            }
+            other => (format!("was not started: {other}"), "check `values`"),
+        };
+
+        let message = format!("pod `{}` {}", pod.name, one_line(&reason));
+        Err(Failure::new(ErrorKind::TimedOut, message)
+            .hint(format!("{advice} in the profile, and then run the same command again"))
+            .code(cause([&obstacle]))
+            .into())
+    }
+}
+
+fn awaits_node(run: &Execution<'_>, pod: &BrokerPod) -> Result<bool> {
+    let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
+    let events: Vec<Event> = objects::read_all(&reply)?;
+
+    Ok(events.iter().any(|event| {
+        event.involved_object.uid.as_ref() == Some(&pod.uid)
+            && NODE_IS_COMING.contains(&event.reason.as_str())
+    }))
+}

@@ -1,0 +1,100 @@
+//! What a restore and its reversal do with the volumes that exist already.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use super::{ID, backup_note, restore_at, with_sound_archives};
+use crate::discovery::change;
+use crate::harness::objects::{self, PODS};
+use crate::harness::world::World;
+
+const RESTORE: [&str; 6] = ["backup", "restore", "prodmq", ID, "--confirm", "prodmq"];
+
+/// A running release whose claims are bound to the volumes `pv-0` to `pv-2`.
+fn with_bound_volumes() -> World {
+    let world = with_sound_archives();
+    for (ordinal, pod) in PODS.iter().enumerate() {
+        let volume = format!("pv-{ordinal}");
+        let object = objects::named("PersistentVolume", &volume);
+        world.object(&format!("persistentvolume.{volume}"), &object);
+        change(&world, &format!("persistentvolumeclaim.data-{pod}"), |claim| {
+            claim["spec"]["volumeName"] = volume.as_str().into();
+        });
+    }
+    world
+}
+
+/// The steps that do something to volumes or to the Helm release, with their impact.
+fn outline(world: &World, args: &[&str]) -> String {
+    let plan = world.run(&[args, &["--dry-run", "-o", "json"]].concat()).assert_exit(0).json();
+    let line = |step: &Value| format!("{} {}\n", step["danger"], step["title"]).replace('"', "");
+
+    let lines = plan["steps"].as_array().unwrap().iter().map(line);
+    let words = ["trial", "volume", "helm", "count", "stop prodmq-0", "brokers"];
+    lines.filter(|line| words.iter().any(|word| line.contains(word))).collect()
+}
+
+#[test]
+fn a_restore_deletes_the_old_volumes_only_after_the_count() {
+    assert_snapshot!(outline(&with_bound_volumes(), &RESTORE), @r"
+    changes start a trial pod
+    changes stop prodmq-0
+    changes set 3 volumes aside
+    changes helm uninstall
+    changes helm install
+    changes create the volumes
+    changes fill the volume of prodmq-0
+    changes fill the volume of prodmq-1
+    changes fill the volume of prodmq-2
+    reads count the messages
+    destroys delete 3 old volumes
+    waits 3 brokers booted
+    ");
+}
+
+#[test]
+fn a_claim_whose_volume_is_gone_does_not_stop_a_restore() {
+    let world = with_bound_volumes();
+    world.remove("cluster/persistentvolume.pv-1");
+
+    let steps = outline(&world, &RESTORE);
+    assert!(steps.contains("set 2 volumes aside") && steps.contains("1 volume (8Gi)"), "{steps}");
+}
+
+#[test]
+fn refuses_if_the_old_volumes_cannot_be_kept() {
+    let world = with_bound_volumes();
+    let refusal = r#"Error from server (Forbidden): persistentvolumes "pv-0" is forbidden"#;
+    world.respond("kubectl * patch persistentvolume *", 1, "", refusal);
+
+    let run = world.run(&RESTORE).assert_exit(77);
+    run.assert_unchanged();
+
+    let hint = run.stderr.lines().find_map(|line| line.strip_prefix("hint: mqctl ")).unwrap();
+    let purge: Vec<&str> = hint.split_whitespace().take_while(|word| *word != "#").collect();
+    world.run(&[&purge[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
+    assert!(outline(&world, &RESTORE).contains("fill the volume"));
+}
+
+#[test]
+fn a_forged_record_cannot_make_abandon_or_a_restore_delete_volumes_early() {
+    let world = with_bound_volumes();
+    world.record("operation", &restore_at("filling"));
+    world.record("replaced", &json!({"backup": backup_note(), "volumes": ["pv-0"], "revision": 7}));
+
+    let abandon = outline(&world, &["abandon", "prodmq"]);
+    assert!(abandon.contains("set 3 volumes aside") && !abandon.contains("Gi)"), "{abandon}");
+    let restore = outline(&world, &RESTORE);
+    assert!(restore.contains("set 3 volumes aside") && !restore.contains("Gi)"), "{restore}");
+}
+
+#[test]
+fn another_change_ends_the_way_back() {
+    let world = with_bound_volumes();
+    world.record("replaced", &json!({"backup": backup_note(), "volumes": ["pv-0"]}));
+    world.run(&["abandon", "prodmq", "--yes"]).assert_exit(64).assert_unchanged();
+
+    world.run(&["stop", "prodmq", "--yes"]).assert_exit(0);
+    let run = world.run(&["abandon", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
+    run.assert_unchanged();
+}
