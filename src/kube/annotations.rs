@@ -15,6 +15,9 @@ pub const PROTECTED: &str = "mqctl/protected";
 /// The annotation of mqctl's Secret that lists the Secrets of applications, as `NAMESPACE/NAME`.
 pub const BINDINGS: &str = "mqctl/bindings";
 
+/// The annotation of mqctl's Secret that marks a rehearsal, with the namespace of production.
+pub const REHEARSAL_OF: &str = "mqctl/rehearsal-of";
+
 /// The annotation of a claim whose data was moved to it: the creation time of the first claim.
 pub const DATA_SINCE: &str = "mqctl/data-since";
 

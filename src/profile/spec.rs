@@ -7,13 +7,13 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde_json::{Map, Value};
 
-use super::ProfileText;
 use super::backup::BackupSettings;
 use super::discovered::Discovered;
 use super::exemptions::Exemptions;
 use super::exposure::Exposure;
 use super::shortcuts::Shortcut;
 use super::tls::CertificateOptions;
+use super::{ProfileText, RestoredObjects};
 use crate::chart::{ChartRef, EmbeddedChart, ExportedChart};
 use crate::rabbitmq::users::ApplicationUser;
 use crate::system::units::{DnsLabel, Quantity, ReleaseName, format_duration};
@@ -69,6 +69,11 @@ pub struct Profile {
     pub warnings: Vec<Warning>,
     /// Set if the profile has no file, and describes what mqctl has found in the cluster.
     pub discovered: Option<Box<Discovered>>,
+    /// The namespace of production, if the release is a rehearsal. The settings that would reach
+    /// production have been removed then.
+    pub rehearsal_of: Option<String>,
+    /// Empty, except during a restore.
+    pub restored: RestoredObjects,
 }
 
 /// The broker's container image.

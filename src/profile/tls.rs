@@ -1,9 +1,12 @@
 //! What a profile says about TLS with the built-in chart.
 
+use std::path::PathBuf;
+
 use serde_json::Value;
 
 use super::Profile;
 use crate::chart::{self, ChartRef};
+use crate::system::secrets_file;
 
 /// The keys of `tls` that are not values of the chart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,6 +37,11 @@ impl Profile {
     /// Returns the Secret with the generated certificate authority. No pod mounts it.
     pub(crate) fn authority_secret(&self) -> String {
         format!("{}-mqctl-ca", self.release)
+    }
+
+    /// Returns the path of the local copy of that Secret.
+    pub(crate) fn authority_file(&self) -> PathBuf {
+        secrets_file::secrets_file_path(&self.path, &format!("{}.ca", self.name))
     }
 
     pub(crate) fn has_tls_between_nodes(&self) -> bool {

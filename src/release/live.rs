@@ -46,13 +46,13 @@ impl Live {
     /// `desired` only says where the release is, and how large if the cluster has no trace of it.
     pub fn new(desired: &Release, state: ClusterState) -> Self {
         let size = state.size(&desired.profile);
-        Self { sized: desired.with_size(size), state }
+        Self { sized: state.adapt(desired).with_size(size), state }
     }
 
     /// Like `new`, but also counts the members that someone has scaled away by hand.
     pub(super) fn with_all_members(desired: &Release, state: ClusterState) -> Self {
         let size = state.member_count(&desired.profile);
-        Self { sized: desired.with_size(size), state }
+        Self { sized: state.adapt(desired).with_size(size), state }
     }
 
     /// The release with its real number of brokers, and their names.
@@ -119,10 +119,23 @@ impl ClusterState {
         Some(self.journal.stateful_set()?.manifest().clone())
     }
 
+    /// Returns the release as mqctl treats it in this namespace: a rehearsal ignores the settings
+    /// that would reach production, whichever profile the user has.
+    pub(crate) fn adapt(&self, release: &Release) -> Release {
+        match &self.secret_annotations.rehearsal_of {
+            Some(origin) => release.as_rehearsal_of(origin),
+            None => release.clone(),
+        }
+    }
+
     /// For `status` and `doctor`, which ask the brokers while they read the objects: the release
     /// with the names of the brokers that it really has, if `asked` has others. Its profile stays as
-    /// it is, so that the difference shows as drift.
+    /// it is, so that the difference shows as drift, unless the release turns out to be a rehearsal.
     pub(crate) fn with_real_names(&self, asked: &Release) -> Option<Release> {
+        if self.secret_annotations.rehearsal_of.is_some() && asked.profile.rehearsal_of.is_none() {
+            return Some(self.adapt(asked));
+        }
+
         let names = asked.with_size(self.member_count(&asked.profile)).names;
 
         // One correction is enough, even if the release is being scaled right now.

@@ -67,7 +67,7 @@ pub(crate) fn fetch(
     Ok(Some(UserState { passwords: Some(passwords), generated, report }))
 }
 
-fn fetch_passwords(
+pub(crate) fn fetch_passwords(
     tools: &CommandRunner,
     release: &Release,
     namespace: Existence,
@@ -101,12 +101,18 @@ fn fetch_secrets(tools: &CommandRunner, release: &Release) -> Result<Vec<SecretO
         return Ok(Vec::new());
     }
 
-    let get = kubectl::get(&release.target, &Vec::from_iter(names));
+    let names = Vec::from_iter(names);
+    let get = kubectl::get(&release.target, &names);
     let reply = tools.run(&get, &SecretStore::default())?;
     if !reply.success() || !kubectl::is_whole(&reply) {
         return Err(kubectl::from_output("kubectl get secret", &reply).into());
     }
-    Ok(objects::read_all(&reply)?)
+
+    let mut secrets = objects::read_all(&reply)?;
+    for restored in names.iter().filter_map(|name| release.profile.restored.get(name)) {
+        secrets.push(objects::read(restored)?);
+    }
+    Ok(secrets)
 }
 
 /// Checks the password like any other, because a person may have edited it.

@@ -17,7 +17,7 @@ use crate::rabbitmq::broker::Function;
 use crate::release::journal::recovery::is_broker_name;
 use crate::release::live::MAX_BROKERS;
 use crate::system::timestamp::Timestamp;
-use crate::system::units::{count, is_dns_name, is_name_char, parse_thousandths};
+use crate::system::units::{count, is_dns_label, is_dns_name, is_name_char, parse_thousandths};
 use crate::text::printable::is_harmless;
 use crate::ui::output::format_bytes;
 
@@ -49,6 +49,12 @@ pub struct Manifest {
     pub(super) claim_annotations: BTreeMap<String, String>,
     /// Empty for a release that mqctl has not installed.
     pub(super) profile: String,
+    /// The checksum of the file with the Secrets, ConfigMaps and files that the profile refers to.
+    #[serde(default)]
+    pub(super) attachments_sha256: Option<String>,
+    /// The namespace of production, if this is a backup of a rehearsal.
+    #[serde(default)]
+    pub(super) rehearsal_of: Option<String>,
     pub(super) username: String,
     pub(super) password_fingerprint: Option<String>,
     /// By ordinal, which is from the newest copy to the oldest. It is never empty.
@@ -170,6 +176,7 @@ impl Manifest {
             ("copies", (1..=MAX_BROKERS as usize).contains(&brokers) && pods.len() == brokers),
             ("image", is_word(&self.image, "/:@")),
             ("pullSecrets", self.pull_secrets.iter().all(|name| is_dns_name(name))),
+            ("rehearsalOf", self.rehearsal_of.as_deref().is_none_or(is_dns_label)),
             ("user", self.user != Some(0)),
             ("mount", is_plain_path(&self.mount) && !is_scratch_folder),
             ("username", self.username.chars().all(is_harmless)),

@@ -20,6 +20,7 @@ use crate::text::Text;
 use repository::Repository;
 
 mod archive;
+mod attachments;
 pub(crate) mod counts;
 pub(crate) mod create;
 mod list;

@@ -1,7 +1,10 @@
 //! The `CronJob` of `backup.schedule`. It lies outside the Helm release, so it works with any chart.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
+use super::attachments::{self, files};
 use super::volumes::{LONGEST_COPY, Volumes};
 use crate::engine::Step;
 use crate::kube::kubectl;
@@ -17,6 +20,9 @@ use crate::system::process::StdinPart;
 
 const KINDS: [Kind; 4] = [Kind::CronJob, Kind::RoleBinding, Kind::Role, Kind::ServiceAccount];
 
+/// In bytes. Kubernetes allows 1 MiB for the data of a Secret.
+const LARGEST_FILES: usize = 1_000_000;
+
 /// The step that makes the cluster follow the profile. `rendered` are the objects of the chart.
 pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value]) -> Option<Step> {
     let Release { profile, target, names } = release;
@@ -27,7 +33,8 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
     let volumes = Volumes { release, state, set };
 
     let mut objects = objects(&volumes);
-    let digest = digest::sha256_prefix([json!(objects).to_string().as_bytes()], 12);
+    let (files_secret, warning) = files_secret(release);
+    let digest = digest::sha256_prefix([json!([objects, files_secret]).to_string().as_bytes()], 12);
     if state.backup_job.as_ref().and_then(|job| job.metadata.annotation(SCHEDULE)) == Some(&digest)
     {
         return None;
@@ -38,12 +45,36 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
 
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
     let title = format!("CronJob {}", BackupJob::name(&target.release));
+    let files_secret = vec![StdinPart::hidden("files of the profile", files_secret.to_string())];
     let step = Step::changes(&title, format!("makes a backup at `{schedule}` (UTC)"))
         .effects(effects(&title, &volumes))
         .run(kubectl::annotate_secret(target, &names.secret, SCHEDULE, &digest))
+        .run(kubectl::apply(target, &[files::secret(target)], files_secret))
         .run(kubectl::apply(target, &object_names(target), vec![StdinPart::Text(list.to_string())]))
         .done(format!("{title} written"));
-    Some(step)
+    Some(Step { warnings: Vec::from_iter(warning.map(Into::into)), ..step })
+}
+
+/// The job has no checkout, so it gets the files that the profile refers to from a Secret. Also
+/// returns a warning if they can't be stored there.
+fn files_secret(release: &Release) -> (Value, Option<String>) {
+    let target = &release.target;
+    let mut secret = json!({
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": files::secret(target).name, "labels": target.own_labels()},
+    });
+
+    let reason = match files::pack(&release.profile) {
+        Ok(None) => return (secret, None),
+        Ok(Some(archive)) if archive.len() <= LARGEST_FILES => {
+            secret["data"] = json!({files::KEY: STANDARD.encode(archive)});
+            return (secret, None);
+        }
+        Ok(Some(_)) => "they are too large for a Secret".to_owned(),
+        Err(error) => format!("{error:#}"),
+    };
+    (secret, Some(format!("scheduled backups will lack the files of the profile: {reason}")))
 }
 
 /// `None` if the release has no schedule.
@@ -54,6 +85,7 @@ pub(crate) fn delete(release: &Release, state: &ClusterState) -> Option<Step> {
     let name = BackupJob::name(&target.release);
     let step = Step::changes(format!("delete CronJob {name}"), "its backups stay")
         .run(kubectl::delete(target, &object_names(target)))
+        .run(kubectl::delete(target, &[files::secret(target)]))
         .run(kubectl::remove_annotation(target, &names.secret, SCHEDULE))
         .done(format!("CronJob {name} deleted"));
     Some(step)
@@ -71,8 +103,8 @@ fn effects(title: &str, volumes: &Volumes<'_>) -> Vec<String> {
 
     let mut effects = vec![
         format!("{title} runs the image `{image}` with Secret `{secret}`, and stops brokers for each backup"),
-        "its service account may read the password and the Erlang cookie, run commands in the brokers, \
-         create ConfigMaps, and write the release's journal"
+        "its service account may read the password, the Erlang cookie and the Secrets that the profile \
+         refers to, run commands in the brokers, create ConfigMaps, and write the release's journal"
             .to_owned(),
     ];
     if volumes.needs_helper_pods() {
@@ -125,14 +157,22 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
     let rule = |group: &str, resources: &[&str], verbs: &[&str], names: &[&String]| json!({"apiGroups": [group], "resources": resources, "verbs": verbs, "resourceNames": names});
     let pods: Vec<&String> = names.pods.iter().collect();
 
+    let attached = attached_objects(volumes);
+    let attached_of = |kind| attached.iter().filter(move |it| it.kind == kind).map(|it| &it.name);
+    let config_maps: Vec<&String> = [&names.evidence, &names.start_gate]
+        .into_iter()
+        .chain(attached_of(Kind::ConfigMap))
+        .collect();
+    let secrets: Vec<&String> = attached_of(Kind::Secret).chain([&names.retired]).collect();
+
     let mut rules = vec![
         rule("apps", &["statefulsets"], &["get", "list"], &[]),
         rule("", &["pods", "services", "persistentvolumeclaims"], &["get", "list"], &[]),
         rule("", &["pods/log"], &["get"], &pods),
         rule("", &["pods/exec"], &["get", "create"], &pods),
-        rule("", &["configmaps"], &["get"], &[&names.evidence, &names.start_gate]),
+        rule("", &["configmaps"], &["get"], &config_maps),
         rule("", &["configmaps"], &["get", "update"], &[&names.journal]),
-        rule("", &["secrets"], &["get"], &[&names.secret, &names.retired]),
+        rule("", &["secrets"], &["get"], &secrets),
         // Kubernetes can't limit a plain `create` to a name.
         rule("", &["configmaps"], &["create"], &[]),
         rule("coordination.k8s.io", &["leases"], &["create"], &[]),
@@ -161,6 +201,18 @@ fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
         ]);
     }
     rules
+}
+
+/// The objects that the job stores with each backup.
+fn attached_objects(volumes: &Volumes<'_>) -> Vec<ObjectName> {
+    let Volumes { release, set, .. } = *volumes;
+    let fields = release.profile.text.fields();
+
+    let mut objects = attachments::referenced(release, &fields, set);
+    objects.extend(attachments::own_secrets(release));
+    objects.extend(attachments::schedule_secret(&fields));
+    objects.push(files::secret(&release.target));
+    objects
 }
 
 /// The job finds the release in the cluster, and needs neither profile nor chart.

@@ -140,7 +140,10 @@ impl Bindings<'_> {
     ) -> Result<Step> {
         let binding = &secret.binding;
         let effect = if secret.own().is_none() {
-            secret.require_namespace(self.tools)?;
+            let namespace = format!("namespace/{}", binding.namespace);
+            if self.release.profile.restored.get(&namespace).is_none() {
+                secret.require_namespace(self.tools)?;
+            }
             secret.require_permission(self.tools, "create")?;
             format!("+ readers of Secrets in namespace `{}` get this login", binding.namespace)
         } else if keys.is_empty() {

@@ -14,7 +14,8 @@ use crate::kube::{kubectl, permissions};
 use crate::rabbitmq::users::Binding;
 use crate::release::observe::fetch_object;
 use crate::system::process::CommandRunner;
-use crate::system::secret::SecretStore;
+use crate::system::secret::{Secret, SecretStore};
+use crate::text::printable::one_line;
 
 pub(crate) struct BindingSecret {
     pub(super) binding: Binding,
@@ -50,6 +51,10 @@ impl BindingSecret {
         self.object.as_ref().filter(|secret| secret.metadata.annotation(BINDING_OF) == Some(&owner))
     }
 
+    pub(crate) fn password(&self) -> Option<Secret> {
+        self.own()?.decode("password")
+    }
+
     pub(super) fn changed_keys(&self, desired: &Data) -> BTreeSet<&'static str> {
         let actual = |key: &str| self.own()?.data.get(key);
         let changed = desired.iter().filter(|(key, value)| actual(key) != value.as_ref());
@@ -59,6 +64,15 @@ impl BindingSecret {
     pub(super) fn require_own_or_missing(&self) -> Result<(), Failure> {
         if self.object.is_none() || self.own().is_some() {
             return Ok(());
+        }
+
+        // No hint offers to take it over, because that would redirect the other release's clients.
+        if let Some(other) = self.object.as_ref().and_then(|it| it.metadata.annotation(BINDING_OF))
+        {
+            let (binding, other) = (&self.binding, one_line(other));
+            let message = format!("`users`: Secret `{binding}` is a binding of release `{other}`");
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+                .hint("choose another `binding.name`, or remove the binding from that release"));
         }
 
         let message =

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chart::SecretField;
 use crate::engine::{Step, StepId};
-use crate::kube::annotations::PROFILE;
+use crate::kube::annotations::{PROFILE, REHEARSAL_OF};
 use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::profile::{Release, record};
@@ -57,12 +57,15 @@ impl<'a> CredentialsSecret<'a> {
         let Release { profile, target, names } = self.release;
 
         let recorded = self.recorded.map_or_else(|| record::encode(profile), str::to_owned);
-        let metadata = json!({
+        let mut metadata = json!({
             "name": names.secret,
             "namespace": target.namespace,
             "labels": target.own_labels(),
             "annotations": {IMAGE_TAG: self.tag, PROFILE: recorded},
         });
+        if let Some(origin) = &profile.rehearsal_of {
+            metadata["annotations"][REHEARSAL_OF] = origin.as_str().into();
+        }
 
         // The keys without a secret.
         let user = STANDARD.encode(&profile.credentials.username);

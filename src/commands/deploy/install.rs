@@ -244,6 +244,8 @@ pub(crate) fn plan_change(
     operation: Option<Operation>,
     opt_ins: OptIns<'_>,
 ) -> Result<PreparedPlan> {
+    let release = &state.adapt(release);
+
     // If the upgrade needs intermediate versions, the first of them gets all checks below.
     let version_steps = if opt_ins.feature_flags {
         upgrade_path::releases(release, state, opt_ins.intermediate_tags)?
@@ -308,6 +310,7 @@ pub(crate) fn plan_change(
     add_network_warnings(context, &mut plan, &change, &preview.objects)?;
     scale::add_to(&mut plan, &change, scaling.as_ref())?;
     read_back::add_to(&mut plan, &change);
+    plan.warnings.extend(release.rehearsal_warning());
 
     // Only the complete plan shows whether it needs a backup, and which permissions.
     if plan.impact() == Impact::Destructive {

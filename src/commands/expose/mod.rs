@@ -83,6 +83,12 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
     let query = StateQuery::new(&release, permissions);
     let state = lease::observe_when_free(context, &query)?;
     let release = state.release().clone();
+    // A rehearsal must not get the address in the profile.
+    let exposure = if release.profile.rehearsal_of.is_some() {
+        desired_exposure(args, &release.profile)?
+    } else {
+        exposure
+    };
     let timeout = context.timeout_or(drift::exposure::LIMIT);
     let input = ExposeInput { release: &release, state: &state, exposure: &exposure, timeout };
 

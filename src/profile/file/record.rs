@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
 
 use super::draft::InitAnswers;
 use crate::profile::Profile;
@@ -15,6 +16,13 @@ const LARGEST: usize = 128 << 10;
 /// The text from which a profile was read.
 #[derive(Clone, Debug, Default)]
 pub struct ProfileText(pub(crate) String);
+
+impl ProfileText {
+    /// The settings as plain YAML.
+    pub(crate) fn fields(&self) -> Value {
+        yaml::parse_lenient(&self.0).unwrap_or_default()
+    }
+}
 
 /// Profiles with the same settings are equal, however they are written.
 impl PartialEq for ProfileText {

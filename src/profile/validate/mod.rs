@@ -7,7 +7,8 @@ use super::errors::Diagnostics;
 use super::shortcuts::dropped_plugins;
 use super::tls::CertificateOptions;
 use super::{
-    FORMAT, Profile, ProfileText, Storage, Warning, default_queue_type, listeners, name_of,
+    FORMAT, Profile, ProfileText, RestoredObjects, Storage, Warning, default_queue_type, listeners,
+    name_of,
 };
 use crate::chart::EmbeddedChart;
 use crate::system::units::{self, Quantity, ReleaseName};
@@ -117,6 +118,8 @@ pub(super) fn check(
         backup: file.backup.clone(),
         warnings: Vec::new(),
         discovered: None,
+        rehearsal_of: None,
+        restored: RestoredObjects::default(),
     };
     profile.warnings = warnings(file, &profile);
     Some(profile)

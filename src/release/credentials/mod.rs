@@ -44,6 +44,8 @@ pub enum CredentialOrigin {
     File,
     /// mqctl's own Secret in the cluster.
     Cluster,
+    /// The backup that is being restored.
+    Backup,
     /// The secret was not found. mqctl generates it when it executes the plan.
     Generated,
 }
@@ -100,9 +102,12 @@ impl ResolvedCredentials {
         self.with_origin(&CredentialOrigin::Generated)
     }
 
-    /// The secrets that only the cluster has, because the secrets file was lost.
+    /// The secrets that only the cluster or a backup has, because the secrets file was lost.
     pub fn missing_in_file(&self) -> Vec<SecretKind> {
-        self.with_origin(&CredentialOrigin::Cluster)
+        [CredentialOrigin::Cluster, CredentialOrigin::Backup]
+            .iter()
+            .flat_map(|origin| self.with_origin(origin))
+            .collect()
     }
 
     pub fn file_name(&self) -> String {
@@ -128,6 +133,7 @@ impl ResolvedCredentials {
     fn source_title(&self, kind: SecretKind) -> &str {
         match self.origin(kind) {
             CredentialOrigin::Profile(source) => source,
+            CredentialOrigin::Backup => "the backup",
             // An earlier step of the plan writes the secrets from other places to this file.
             CredentialOrigin::File | CredentialOrigin::Cluster | CredentialOrigin::Generated => {
                 &self.file_title

@@ -128,7 +128,10 @@ fn run_command(context: &Context, profile: &Profile, words: &[String]) -> Result
 }
 
 fn fetch_key(context: &Context, profile: &Profile, name: &str, key: &str) -> Result<Secret> {
-    let get = kubectl::get(&context.target(profile)?, &[format!("secret/{name}")]);
+    let secret = format!("secret/{name}");
+    let restored = profile.restored.get(&secret).map(objects::read).transpose()?;
+
+    let get = kubectl::get(&context.target(profile)?, &[secret]);
     let reply = context.tools.run(&get, &SecretStore::default())?;
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get secret", &reply).into());
@@ -136,6 +139,7 @@ fn fetch_key(context: &Context, profile: &Profile, name: &str, key: &str) -> Res
 
     let object: SecretObject = objects::read_all(&reply)?
         .pop()
+        .or(restored)
         .with_context(|| format!("Secret `{name}` was not found"))?;
     object.decode(key).with_context(|| format!("Secret `{name}` has no key `{key}`"))
 }

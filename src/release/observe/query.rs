@@ -176,6 +176,9 @@ impl<'a> StateQuery<'a> {
             require_readable(list)?;
             found.extend(kubectl::items(list));
         }
+        let restored = &self.release.profile.restored;
+        found.extend(self.get().args.iter().filter_map(|name| restored.get(name)).cloned());
+
         let mut seen = BTreeSet::new();
         found.retain(|it| seen.insert([objects::kind(it), objects::name(it)].map(str::to_owned)));
         let mut state = ClusterState::from_objects(&found, &self.release.names)?;

@@ -115,7 +115,7 @@ fn is_automatic(reference: &Reference) -> bool {
 }
 
 /// Returns the objects that exist, and the names of those that the user may not read.
-fn fetch(
+pub(crate) fn fetch(
     tools: &CommandRunner,
     target: &Target,
     names: &[String],

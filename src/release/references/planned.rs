@@ -28,6 +28,7 @@ impl Planned {
         changes: &[ObjectChange],
     ) -> Self {
         let mut objects = own_secrets(release);
+        objects.extend_from_slice(release.profile.restored.all());
         let is_in_namespace = |object: &&Value| {
             let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
             namespace.is_empty() || namespace == release.target.namespace

@@ -5,10 +5,10 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::backup;
 use crate::chart::SecretField;
-use crate::kube::annotations::{BINDINGS, BOOTED_TAG, PROFILE, PROTECTED};
+use crate::kube::annotations::{BINDINGS, BOOTED_TAG, PROFILE, PROTECTED, REHEARSAL_OF};
 use crate::kube::objects::SecretObject;
 use crate::system::secret::SecretKind;
-use crate::system::units::is_name_char;
+use crate::system::units::{is_dns_label, is_name_char};
 
 /// The annotation of mqctl's Secret with the image tag that the volumes were created for. It
 /// remains after the release is deleted.
@@ -46,6 +46,8 @@ pub struct SecretAnnotations {
     pub is_protected: bool,
     /// Is set if mqctl may have created a `CronJob` for backups.
     pub backup_schedule: Option<String>,
+    /// The namespace of production, if the release is a rehearsal.
+    pub rehearsal_of: Option<String>,
 }
 
 impl SecretAnnotations {
@@ -73,6 +75,7 @@ impl SecretAnnotations {
             profile: annotation(PROFILE),
             is_protected: annotation(PROTECTED).is_some(),
             backup_schedule: annotation(backup::SCHEDULE),
+            rehearsal_of: annotation(REHEARSAL_OF).filter(|namespace| is_dns_label(namespace)),
         }
     }
 }

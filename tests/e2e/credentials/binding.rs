@@ -25,8 +25,7 @@ pub(super) fn tests() -> Vec<Test> {
 
 fn whole_life(world: &mut World) {
     let shop = Namespace::new("shop");
-    let mut users = yaml_example("users:")["users"].take();
-    users[0]["binding"]["namespace"] = json!(shop.0);
+    let mut users = example_users(&shop.0);
     users[0]["tags"] = json!(["management"]);
     world.set_field("/users", users);
     world.set_field("/tls", json!({"generate": true, "plainListeners": false}));
@@ -54,6 +53,12 @@ fn yaml_example(beginning: &str) -> Value {
     serde_yaml::from_str(example("yaml", beginning)).expect("YAML")
 }
 
+pub(crate) fn example_users(namespace: &str) -> Value {
+    let mut users = yaml_example("users:")["users"].take();
+    users[0]["binding"]["namespace"] = json!(namespace);
+    users
+}
+
 fn follow_hint(world: &World, args: &[&str], reason: &str) {
     let refusal = world.mqctl(args).expect(78).assert_stderr(&[reason, "nothing was changed"]);
     let hint = refusal.stderr.lines().rev().find_map(|line| line.strip_prefix("hint: "));
@@ -62,15 +67,20 @@ fn follow_hint(world: &World, args: &[&str], reason: &str) {
 
 fn deploy_application(shop: &Namespace) {
     add_images(&["client-image"]);
+    shop.apply(&[example_application(&shop.0)]);
+}
+
+/// The Deployment `orders`, which logs `published` once it has connected over TLS.
+pub(crate) fn example_application(namespace: &str) -> Value {
     let script = format!("{}import signal; signal.pause()", example("python", ""));
 
     let mut deployment = yaml_example("apiVersion:");
-    deployment["metadata"]["namespace"] = json!(shop.0);
+    deployment["metadata"]["namespace"] = json!(namespace);
     let pod = &mut deployment["spec"]["template"]["spec"];
     pod["terminationGracePeriodSeconds"] = json!(0);
     pod["containers"][0]["image"] = json!(IMAGE);
     pod["containers"][0]["command"] = json!(["python3", "-c", script]);
-    shop.apply(&[deployment]);
+    deployment
 }
 
 #[track_caller]

@@ -1,7 +1,7 @@
 //! The Erlang cookie, the password, and the users of applications.
 
 mod adopt;
-mod binding;
+pub(crate) mod binding;
 mod canary;
 mod rotate;
 mod users;

@@ -7,6 +7,9 @@ use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
 use crate::plan::overview;
 
+mod attachments;
+mod rehearsal;
+
 const SETTINGS: &str = "backup: {repository: ../backups}\n";
 pub const ID: &str = "2026-01-01T02-00-00Z";
 const CREATE: [&str; 4] = ["backup", "create", "prodmq", "--yes"];

@@ -4,6 +4,7 @@ use anyhow::Result;
 use clap::Args;
 
 use super::RepositoryArgs;
+use super::attachments::collect::Collected;
 use super::counts::Census;
 use super::manifest::{BrokerCopy, FORMAT, Manifest};
 use super::repository::{Backup, Entry, Repository};
@@ -146,7 +147,7 @@ fn plan(
 
     let now = context.now();
     let is_cold = args.cold || profile.backup.cold || planner::reason_for_cold(&copies).is_some();
-    let manifest = Manifest {
+    let mut manifest = Manifest {
         began: Timestamp(now.as_second()),
         is_cold,
         copies,
@@ -156,6 +157,9 @@ fn plan(
     };
     repository.require_room(manifest.bytes())?;
     require_restorable(&manifest)?;
+
+    let attachments = Collected::fetch(context, &volumes, &manifest.profile, &repository)?;
+    manifest.attachments_sha256 = Some(attachments.checksum()?);
 
     let backup = Backup { repository, entry: Entry::new(target, now), manifest };
     let verify = mqctl!["backup", "verify", profile.name].args(args.place.flag());
@@ -167,6 +171,7 @@ fn plan(
         offline,
         volumes,
         backup,
+        attachments,
         cluster: &cluster,
         earlier,
         keep,
@@ -248,8 +253,8 @@ fn describe_release(volumes: &Volumes<'_>) -> Manifest {
         pull_secrets.into_iter().flatten().filter_map(|secret| secret["name"].as_str());
 
     // The profile that was applied describes the volumes. Its file may have changed since.
-    let recorded =
-        state.secret_annotations.profile.clone().unwrap_or_else(|| record::encode(profile));
+    let recorded = state.secret_annotations.profile.clone().filter(|text| !text.is_empty());
+    let recorded = recorded.unwrap_or_else(|| record::encode(profile));
     let username = state.secret_annotations.username.as_ref();
 
     Manifest {
@@ -261,6 +266,7 @@ fn describe_release(volumes: &Volumes<'_>) -> Manifest {
         mount: names.volume.clone(),
         claim_annotations: state.volume_annotations().unwrap_or_default(),
         profile: record::decode(&recorded).unwrap_or_default(),
+        rehearsal_of: profile.rehearsal_of.clone(),
         username: username.unwrap_or(&profile.credentials.username).clone(),
         ..Manifest::default()
     }

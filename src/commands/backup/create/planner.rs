@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
 use crate::commands::backup::archive::{ASSUMED_RATE, Mount};
+use crate::commands::backup::attachments::collect::Collected;
 use crate::commands::backup::counts::Census;
 use crate::commands::backup::manifest::{BrokerCopy, Manifest};
 use crate::commands::backup::repository::{Backup, Entry, origin_file};
@@ -31,6 +32,7 @@ pub(super) struct CreateInput<'a> {
     pub(super) volumes: Volumes<'a>,
     /// The backup as it is expected to be.
     pub(super) backup: Backup,
+    pub(super) attachments: Collected,
     pub(super) cluster: &'a ClusterQueues,
     /// The backups of this release, the newest first.
     pub(super) earlier: Vec<Entry>,
@@ -55,7 +57,7 @@ pub(super) fn reason_for_cold(copies: &[BrokerCopy]) -> Option<&'static str> {
 /// # Errors
 /// The brokers are not one cluster, or could not start again after a full shutdown.
 pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
-    let CreateInput { offline, volumes, backup, cluster, earlier, keep } = input;
+    let CreateInput { offline, volumes, backup, attachments, cluster, earlier, keep } = input;
     let Volumes { release, state, .. } = volumes;
     let backup = Arc::new(backup);
     let manifest = &backup.manifest;
@@ -64,7 +66,7 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     let prepare = Step::changes("open the repository", backup.repository.to_string())
         .action(PrepareRepository { backup: Arc::clone(&backup), origin_file: origin_file(state) })
         .done("repository opened");
-    let mut steps = vec![prepare];
+    let mut steps = vec![attachments.add_to(prepare, &backup)];
 
     let copier = Copier { offline: &offline, volumes: &volumes, backup: &backup };
     steps.extend(if manifest.is_cold { copier.all_together() } else { copier.in_turn() });

@@ -172,6 +172,10 @@ pub(super) fn starting_links(
     rendered: &str,
     has_agreed: bool,
 ) -> Result<Option<Text>> {
+    if release.profile.rehearsal_of.is_some() {
+        return Ok(None);
+    }
+
     // Other charts may have their plugins in a Secret or in the image.
     let shows_plugins = release.profile.uses_embedded_chart();
     let links = backup.manifest.newest().links.iter();

@@ -26,11 +26,14 @@ use crate::release::{credentials, quota};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::yaml;
 use crate::ui::output::{self, format_bytes};
+use dependencies::Dependencies;
 use planner::Restore;
 use saved_profile::SavedProfile;
 
 mod checks;
+mod dependencies;
 mod planner;
+mod rehearsal;
 mod saved_profile;
 
 /// Install the release with the data of a backup
@@ -65,14 +68,18 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         Some(saved) => saved.load(context)?,
         None => context.load_with_policy(args.place.name.as_deref(), LookupPolicy::Always)?,
     };
-    let mut state = rebuild::fetch_release(context, release)?;
+    let found = dependencies::observe(context, release)?;
 
-    let interrupted = state.journal.restore().cloned();
-    let id = args.backup.as_deref().or(interrupted.as_ref().map(|note| note.backup.id.as_str()));
+    let id = args.backup.as_deref().or(found.journal.restore().map(|it| it.backup.id.as_str()));
     let repository = args.place.open(context, release)?;
     let backup = &Arc::new(repository.select(&release.target, id)?);
 
-    let local = credentials::local(context, &release.profile)?;
+    let dependencies = Dependencies::resolve(context, release, &found, backup, args.start_links)?;
+    let release = &dependencies.release;
+    let mut state = rebuild::fetch_release(context, release)?;
+    let interrupted = state.journal.restore().cloned();
+
+    let local = dependencies.credentials(context, &state)?;
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
     let password = credentials.secrets.get(SecretKind::Password).map(Secret::fingerprint);
     let saved_password = backup.manifest.password_fingerprint.as_ref();
@@ -91,6 +98,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         if let Some(saved) = &saved_profile {
             saved.add_to(&mut plan)?;
         }
+        dependencies.add_to(&mut plan);
         return resume(context, &restore, plan, &mut credentials.secrets);
     }
 
@@ -129,6 +137,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     if let Some(saved) = &saved_profile {
         saved.add_to(&mut plan)?;
     }
+    dependencies.add_to(&mut plan);
 
     match context
         .run_secondary_plan(&check_archives(release, backup), &mut SecretStore::default())?

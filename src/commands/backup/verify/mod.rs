@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::archive::{Mount, Unpack};
+use super::attachments::Attachments;
 use super::manifest::Manifest;
 use super::repository::Backup;
 use super::{RepositoryArgs, counts};
@@ -58,6 +59,7 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
 
     let repository = args.place.open(context, &live)?;
     let backup = Arc::new(repository.select(&live.target, args.backup.as_deref())?);
+    Attachments::read(&backup)?.files()?;
     let pull_secrets = fetch_pull_secrets(context, &live, &backup)?;
     let is_familiar = image::is_familiar(context, &live, &backup.manifest)?;
     let plan = Plan {

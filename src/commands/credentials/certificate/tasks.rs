@@ -49,10 +49,9 @@ pub(super) struct Authority {
 
 impl Authority {
     pub(super) fn of(profile: &Profile) -> Self {
-        let copy = secrets_file::secrets_file_path(&profile.path, &format!("{}.ca", profile.name));
         Self {
             secret: profile.authority_secret(),
-            copy: profile.has_secrets_file().then_some(copy),
+            copy: profile.has_secrets_file().then(|| profile.authority_file()),
         }
     }
 

@@ -34,6 +34,8 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
     context.require_tools()?;
     let state = read_to_rotate(context, release, &RENEWAL_PERMISSIONS)?;
     let release = &state.release().clone();
+    // A rehearsal's user has no binding.
+    let user = users::find(&release.profile.users, name)?;
     let pod = require_ready_pod(profile, &state)?;
 
     // Choose the new password.

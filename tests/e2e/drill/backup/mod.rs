@@ -1,5 +1,6 @@
 //! Backups, restores and moves of volumes, each checked with the ledger.
 
+mod applications;
 mod changes;
 mod failures;
 mod forged;
@@ -45,6 +46,8 @@ pub(crate) fn tests() -> Vec<Test> {
         ledger("chart cloudpirates", family(Family::CloudPirates, 1)).long(),
         ledger("chart groundhog2k", family(Family::Groundhog2k, 1)).long(),
         test("another namespace", builtin(MNESIA, 1), other_namespace).long(),
+        test("a rehearsal", builtin(KHEPRI, 1), applications::rehearsal).long(),
+        test("a rotated password", builtin(KHEPRI, 1), applications::rotated_password).long(),
         test("the page, with full node names", builtin(KHEPRI, 1).with_full_names(), page).long(),
         builtin(KHEPRI, 1).test("streams advertise the full name", advertised_host).long(),
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),

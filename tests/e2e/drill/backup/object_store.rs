@@ -1,11 +1,14 @@
-//! A job in the cluster makes a backup in S3, and a second cluster gets it.
+//! A job in the cluster makes a backup in S3. After a disaster, a new computer restores it into a
+//! second cluster with nothing but the repository and its password.
 
+use std::fs;
 use std::net::UdpSocket;
 use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
 use super::{RESTORE, mqctl};
+use crate::credentials::binding::{example_application, example_users};
 use crate::drill::advice::shell;
 use crate::drill::release::Release;
 use crate::harness::amqp::{Broker, Kind, messages};
@@ -13,11 +16,13 @@ use crate::harness::environment::{Helm, KHEPRI, add_images, cluster_script};
 use crate::harness::findings::until_first;
 use crate::harness::kills::STEP;
 use crate::harness::messages::{MESSAGES, with_messages};
+use crate::harness::namespace::Namespace;
 use crate::harness::running::{Running, becomes};
 use crate::harness::world::{NAME, World};
 use crate::program;
 
 const SECOND: &str = "restore";
+const DEFINITIONS: &str = r#"{"vhosts": [{"name": "archive"}]}"#;
 const PASSWORD: &str = "repository-password";
 
 pub(super) fn schedule_and_second_cluster(release: &mut Release) {
@@ -29,14 +34,16 @@ pub(super) fn schedule_and_second_cluster(release: &mut Release) {
 
     let settings = json!({"repository": repository, "schedule": "* * * * *", "secret": "restic", "image": "mqctl-job:1", "keep": 1});
     world.set_field("/backup", settings);
+    let shop = add_references(world);
     run_schedule(world, &repository);
+    let binding = shop.object("secret", "orders-mq")["data"].take();
     world.purge();
     assert_eq!(world.namespace.names("cronjobs,roles"), [""; 0]);
 
     let _cluster = SecondCluster;
     let up = World::run(cluster_script("up").args(["--name", SECOND, "--nodes", "1"])).expect(0);
     let mut bare = World::new("bare", Helm::Four, KHEPRI, 1);
-    std::fs::remove_dir_all(bare.work().join("profiles")).unwrap();
+    fs::remove_dir_all(bare.work().join("profiles")).unwrap();
     bare.kubeconfig = Some(up.stdout.trim().into());
 
     bare.variables = variables("wrong");
@@ -50,6 +57,45 @@ pub(super) fn schedule_and_second_cluster(release: &mut Release) {
     for kind in Kind::BOTH {
         assert_eq!(client.drain(kind), messages(kind, MESSAGES));
     }
+
+    let definitions = bare.work().join("profiles/mq.files/definitions.json");
+    assert_eq!(fs::read_to_string(definitions).unwrap(), DEFINITIONS);
+    bare.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+    assert_application_connects(&bare, &shop.0, &binding);
+}
+
+/// Gives the profile a base, definitions, TLS and a user. Returns the namespace of its binding.
+fn add_references(world: &mut World) -> Namespace {
+    let shop = Namespace::new("shop");
+    shop.kubectl(&["create", "namespace", &shop.0]);
+
+    let profiles = world.work().join("profiles");
+    let base = json!({"definitions": "shop.json", "tls": {"generate": true}});
+    fs::write(profiles.join("_base.yaml"), base.to_string()).unwrap();
+    fs::write(profiles.join("shop.json"), DEFINITIONS).unwrap();
+
+    world.set_field("/extends", json!("_base.yaml"));
+    world.set_field("/users", example_users(&shop.0));
+    shop
+}
+
+/// The password and the certificate authority are the old ones, so outside clients work too.
+fn assert_application_connects(bare: &World, namespace: &str, old_binding: &Value) {
+    let kubectl =
+        |args: &[&str]| World::run(bare.command("kubectl").args(["-n", namespace]).args(args));
+    let binding = kubectl(&["get", "secret", "orders-mq", "--output", "json"]).expect(0).json();
+    assert_eq!(binding["data"], *old_binding);
+
+    World::run(cluster_script("add-images").args([SECOND, "client-image"])).expect(0);
+    fs::write(bare.work().join("orders.json"), example_application(namespace).to_string()).unwrap();
+    kubectl(&["apply", "--filename", "orders.json"]).expect(0);
+
+    let log = || kubectl(&["logs", "deployment/orders"]).everything();
+    let has_published = || {
+        std::thread::sleep(Duration::from_secs(2));
+        log().contains("published")
+    };
+    assert!(becomes(Duration::from_secs(180), has_published), "{}", log());
 }
 
 /// The first job has a wrong password.

@@ -1,0 +1,159 @@
+//! A rehearsal is a release that was restored from a backup of another namespace. It has the
+//! profile of production, so mqctl ignores every setting that reaches outside the namespace.
+
+use serde_json::{Map, Value};
+
+use super::Release;
+use crate::chart::ChartRef;
+use crate::text::Text;
+
+/// The plugins that take messages from other clusters, and the prefixes of their management plugins.
+const LINK_PLUGINS: [&str; 2] = ["rabbitmq_shovel", "rabbitmq_federation"];
+
+// Charts name their values after the fields of Kubernetes, so these suffixes of lowercase keys work
+// for any chart. A restore checks the rendered objects for whatever they miss.
+const ADDRESS_KEYS: [&str; 10] = [
+    "externalips",
+    "externaltrafficpolicy",
+    "hostport",
+    "hostports",
+    "loadbalancerclass",
+    "loadbalancerip",
+    "loadbalancernodeports",
+    "loadbalancersourceranges",
+    "nodeport",
+    "nodeports",
+];
+const ROUTE_KEYS: [&str; 3] = ["gateway", "ingress", "route"];
+
+impl Release {
+    /// Returns the release without its bindings, external addresses, backup schedule and links.
+    /// `origin` is the namespace of production.
+    pub(crate) fn as_rehearsal_of(&self, origin: &str) -> Self {
+        let mut profile = self.profile.clone();
+        profile.rehearsal_of = Some(origin.to_owned());
+
+        // A generated certificate must not be valid for the Service of production.
+        if let Ok(namespace) = self.target.namespace.parse() {
+            profile.namespace = namespace;
+        }
+
+        for user in &mut profile.users {
+            user.binding = None;
+        }
+        profile.backup.schedule = None;
+        profile.expose = None;
+
+        // The brokers would send stream clients to the advertised hosts, which lead to production.
+        if profile.chart == ChartRef::Builtin {
+            profile.values.remove("stream");
+        }
+        remove_addresses(&mut profile.values);
+
+        // RabbitMQ refuses to import a link without its plugin. The volumes have the definitions.
+        if LINK_PLUGINS.iter().any(|plugin| self.names_plugin(plugin)) {
+            remove_link_plugins(&mut profile.values);
+            profile.definitions = None;
+        }
+        Self::new(profile, self.target.clone())
+    }
+
+    /// Whether the values of the chart mention this plugin.
+    pub(crate) fn names_plugin(&self, plugin: &str) -> bool {
+        self.profile.values.values().any(|value| value.to_string().contains(plugin))
+    }
+
+    pub(crate) fn rehearsal_warning(&self) -> Option<Text> {
+        let origin = self.profile.rehearsal_of.as_ref()?;
+        let warning = format!(
+            "this is a rehearsal of the release in `{origin}`, so mqctl leaves bindings, external \
+             addresses, the backup schedule, and shovel and federation links alone"
+        );
+        Some(warning.into())
+    }
+}
+
+fn remove_addresses(values: &mut Map<String, Value>) {
+    let ends_with = |key: &str, suffixes: &[&str]| {
+        suffixes.iter().any(|suffix| key.to_lowercase().ends_with(suffix))
+    };
+
+    values.retain(|key, value| {
+        let is_fixed_ip = key == "clusterIP" && *value != "None";
+        !(is_fixed_ip || ends_with(key, &ADDRESS_KEYS) || key.starts_with("external-dns."))
+    });
+
+    for (key, value) in values {
+        match value {
+            Value::String(text) if text == "LoadBalancer" || text == "NodePort" => {
+                "ClusterIP".clone_into(text);
+            }
+            Value::Object(section) => {
+                if ends_with(key, &ROUTE_KEYS) && section.contains_key("enabled") {
+                    section.insert("enabled".to_owned(), false.into());
+                }
+                remove_addresses(section);
+            }
+            Value::Array(items) => {
+                items.iter_mut().filter_map(Value::as_object_mut).for_each(remove_addresses);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Charts take their plugins as a list, or as words in a string.
+fn remove_link_plugins(values: &mut Map<String, Value>) {
+    let is_link = |name: &str| LINK_PLUGINS.iter().any(|plugin| name.starts_with(plugin));
+
+    for (key, value) in values {
+        let lists_plugins = key.to_lowercase().ends_with("plugins");
+        match value {
+            Value::Object(section) => remove_link_plugins(section),
+            Value::Array(names) if lists_plugins => {
+                names.retain(|name| !name.as_str().is_some_and(is_link));
+            }
+            Value::String(text) if lists_plugins => {
+                // Each word keeps the separator after it. Some charts need commas, others spaces.
+                let is_separator = |c: char| c == ',' || c.is_whitespace();
+                let kept: String =
+                    text.split_inclusive(is_separator).filter(|word| !is_link(word)).collect();
+                kept.trim_matches(is_separator).clone_into(text);
+            }
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn isolates_the_values_of_other_charts() {
+        let Value::Object(mut values) = json!({
+            "extraPlugins": "rabbitmq_shovel rabbitmq_mqtt rabbitmq_federation_management",
+            "ingress": {"enabled": true, "hostname": "mq.example.com"},
+            "service": {
+                "type": "LoadBalancer",
+                "loadBalancerIP": "192.0.2.1",
+                "nodePorts": {"amqp": 30672},
+                "extraPorts": [{"port": 1883, "nodePort": 31883}],
+                "annotations": {"external-dns.alpha.kubernetes.io/hostname": "mq.example.com"},
+            },
+        }) else {
+            unreachable!()
+        };
+        remove_addresses(&mut values);
+        remove_link_plugins(&mut values);
+
+        let expected = json!({
+            "extraPlugins": "rabbitmq_mqtt",
+            "ingress": {"enabled": false, "hostname": "mq.example.com"},
+            "service": {"type": "ClusterIP", "extraPorts": [{"port": 1883}], "annotations": {}},
+        });
+        assert_eq!(Value::Object(values), expected);
+    }
+}
