@@ -10,7 +10,7 @@ use super::probe_script::doctor_script;
 use super::read_brokers::{PodOutput, ProbeOutput, all_pods, probe_held_back_pod, run_in_parallel};
 use super::rules::{logged, missing_objects};
 use super::snapshot::{Snapshot, SnapshotInput};
-use super::{long_log, unread};
+use super::{long_log, unread, user_logins};
 use crate::context::Context;
 use crate::helm;
 use crate::kube::objects::Event;
@@ -112,6 +112,14 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         // The calls return the contents of Secrets, which must stay out of a bundle.
         let fetch = || fetch_missing_references(context, release, &snapshot.cluster);
         snapshot.missing_references = context.tools.remember_only("missingReferences", fetch);
+    }
+    if !release.profile.users.is_empty() {
+        // Someone who may not read the Secrets still gets all other findings.
+        let fetch = || {
+            user_logins::find_refused(&context.tools, release, &snapshot.cluster)
+                .unwrap_or_default()
+        };
+        snapshot.refused_users = context.tools.remember_only("refusedUsers", fetch);
     }
     Ok(snapshot)
 }

@@ -39,6 +39,7 @@ pub mod rules;
 pub mod snapshot;
 pub(crate) mod unknown;
 pub(crate) mod unread;
+mod user_logins;
 mod without_profile;
 
 /// The pause between two examinations. Each of them starts a VM in every broker's container.

@@ -1,5 +1,6 @@
 //! The state of a release at one moment, which the rules examine.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde_json::Value;
@@ -74,6 +75,8 @@ pub struct Snapshot {
     pub applications: Applications,
     /// What an upgrade would refuse. Only read if a pod is waiting for some object.
     pub missing_references: Vec<MissingReference>,
+    /// The entries of `users` whose password the brokers refuse, with the Secret that has it.
+    pub refused_users: BTreeMap<String, String>,
     /// What keeps the release from being healthy.
     pub problems: Vec<Finding>,
     /// Reads without a usable answer.
@@ -165,6 +168,7 @@ impl Snapshot {
             evidence: Evidence::assess(now, evidence),
             applications: applications(&brokers, now),
             missing_references: Vec::new(),
+            refused_users: BTreeMap::new(),
             correction: None,
             password_fix: password_fix(profile, &cluster, local),
             cookies: stored_cookies(profile, &cluster, local),

@@ -240,3 +240,18 @@ fn reports_all_mistakes() {
     world.profile("prodmq", &format!("{PROFILE}{USERS}{more}"));
     assert_snapshot!(refused_at_once(&world.run(&UPGRADE), 65));
 }
+
+#[test]
+fn doctor_tries_the_password_in_the_secret_of_an_application() {
+    let world = crate::doctor::probed(applied(World::installed()));
+    crate::discovery::change(&world, "secret.orders-mq", |secret| {
+        secret["data"]["password"] = base64("only-in-the-binding").into();
+    });
+
+    let run = world.run(&["doctor", "prodmq"]);
+    assert!(
+        run.code != Some(0) && run.stdout.contains("password in Secret shop/orders-mq"),
+        "{run}"
+    );
+    assert!(run.calls.iter().any(|call| call.stdin.contains("only-in-the-binding")));
+}

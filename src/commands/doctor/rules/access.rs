@@ -1,4 +1,4 @@
-//! The rule for brokers that refuse the profile's password.
+//! The rules for brokers that refuse a password of the profile.
 
 use super::cluster::is_empty_broker;
 use crate::commands::doctor::finding::{Finding, with_remark};
@@ -33,6 +33,19 @@ pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
         .fix(&snapshot.password_fix)
         .risk("none; never delete the volumes to change the password");
     Some(finding)
+}
+
+/// Symptom: an application gets `ACCESS_REFUSED` with the password in its Secret.
+/// Cause: the Secret has changed, or the brokers have an older password again after a restore.
+/// Source: RabbitMQ documentation, Access Control, "Troubleshooting Authentication".
+pub(super) fn application_passwords(snapshot: &Snapshot) -> Vec<Finding> {
+    let finding = |(user, secret): (&String, &String)| {
+        Finding::error(ErrorCode::LoginRefused, format!("`{}` cannot log in", one_line(user)))
+            .evidence(format!("the brokers refuse the password in Secret {}", one_line(secret)))
+            .fix(mqctl!["upgrade", snapshot.profile.name])
+            .risk("clients that use another password for this user are locked out")
+    };
+    snapshot.refused_users.iter().map(finding).collect()
 }
 
 /// Clients of another installation may have users of their own, and the first one may be deleted.

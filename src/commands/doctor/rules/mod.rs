@@ -118,6 +118,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Broker, Release(replaced::all_volumes)),
     (Layer::Broker, Forecast(&[ErrorCode::Mem])),
     (Layer::Access, Release(access::password)),
+    (Layer::Access, Several(access::application_passwords)),
     (Layer::Access, Release(serving::closed_vhosts)),
     (Layer::Access, Broker(serving::failing_readiness)),
     (Layer::Access, Several(deprecated::denied_to_clients)),
