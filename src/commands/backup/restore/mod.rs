@@ -27,14 +27,17 @@ use crate::release::state::ClusterState;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::yaml;
 use crate::ui::output::{self, format_bytes};
+use dependencies::Dependencies;
 use old_release::OldRelease;
 use planner::Restore;
 use saved_profile::SavedProfile;
 
 pub(crate) mod abandon;
 mod checks;
+mod dependencies;
 mod old_release;
 mod planner;
+mod rehearsal;
 mod saved_profile;
 mod trial_pod;
 
@@ -71,14 +74,18 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         Some(saved) => saved.load(context)?,
         None => context.load_with_policy(args.place.name.as_deref(), LookupPolicy::Always)?,
     };
-    let mut state = rebuild::fetch_release(context, release)?;
+    let found = dependencies::observe(context, release)?;
 
-    let interrupted = state.journal.restore().cloned();
-    let id = args.backup.as_deref().or(interrupted.as_ref().map(|note| note.backup.id.as_str()));
+    let id = args.backup.as_deref().or(found.journal.restore().map(|it| it.backup.id.as_str()));
     let repository = args.place.open(context, release)?;
     let backup = &Arc::new(repository.select(&release.target, id)?);
 
-    let local = credentials::local(context, &release.profile)?;
+    let dependencies = Dependencies::resolve(context, release, &found, backup, args.start_links)?;
+    let release = &dependencies.release;
+    let mut state = rebuild::fetch_release(context, release)?;
+    let interrupted = state.journal.restore().cloned();
+
+    let local = dependencies.credentials(context, &state)?;
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
     let password = credentials.secrets.get(SecretKind::Password).map(Secret::fingerprint);
     let saved_password = backup.manifest.password_fingerprint.as_ref();
@@ -99,6 +106,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         if let Some(saved) = &saved_profile {
             saved.add_to(&mut plan)?;
         }
+        dependencies.add_to(&mut plan);
         let exit_code = resume(context, &restore, plan, &mut credentials.secrets)?;
         old_release::report_kept_volumes(context, release);
         return Ok(exit_code);
@@ -138,6 +146,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     if let Some(saved) = &saved_profile {
         saved.add_to(&mut plan)?;
     }
+    dependencies.add_to(&mut plan);
 
     let check = check_archives(release, backup);
     let mut exit_code = context.run_secondary_plan(&check, &mut SecretStore::default())?;
