@@ -1,4 +1,4 @@
-//! SHA-256 hashes, shortened to the number of digits that a comparison needs.
+//! SHA-256 hashes: short ones for comparisons, and the checksums of large files.
 
 use sha2::{Digest as _, Sha256};
 
@@ -18,6 +18,22 @@ pub(crate) fn sha256_prefix<'a>(
     text
 }
 
+/// Returns the SHA-256 hash of all chunks in hexadecimal, as `sha256sum` prints it.
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub(crate) fn checksum(chunks: impl IntoIterator<Item = Vec<u8>>) -> String {
+    let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
+    for chunk in chunks {
+        hash.update(&chunk);
+    }
+    hex::encode(hash.finish())
+}
+
+/// The same for the platforms that are built without ring.
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+pub(crate) fn checksum(chunks: impl IntoIterator<Item = Vec<u8>>) -> String {
+    hex::encode(chunks.into_iter().fold(Sha256::new(), Sha256::chain_update).finalize())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -26,5 +42,6 @@ mod tests {
     fn matches_sha256sum() {
         // printf abc | sha256sum
         assert_eq!(sha256_prefix([&b"a"[..], b"bc"], 12), "ba7816bf8f01");
+        assert_eq!(checksum([b"a".to_vec(), b"bc".to_vec()]), sha256_prefix([&b"abc"[..]], 64));
     }
 }

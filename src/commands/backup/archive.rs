@@ -2,10 +2,10 @@
 
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
 
-use anyhow::{Context as _, Result, ensure};
-use sha2::{Digest as _, Sha256};
+use anyhow::{Context as _, Result, anyhow, ensure};
 
 use super::manifest::BrokerCopy;
 use super::repository::Backup;
@@ -15,6 +15,7 @@ use crate::engine::{Step, Task};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::system::digest;
 use crate::system::process::CommandSpec;
 use crate::text::printable::one_line;
 use crate::ui::output::format_bytes;
@@ -23,6 +24,9 @@ use crate::ui::output::format_bytes;
 pub(super) const ASSUMED_RATE: u64 = 30 << 20;
 /// An archive ends with two empty blocks of this size.
 const BLOCK: u64 = 512;
+/// The largest read, and how many of them may wait to be hashed. Together they limit the memory.
+const CHUNK: usize = 256 << 10;
+const WAITING_CHUNKS: usize = 64;
 
 /// A container that has mounted a broker's volume.
 #[derive(Clone, Debug)]
@@ -52,7 +56,7 @@ struct Tee<'a> {
     run: &'a Execution<'a>,
     from: &'a mut dyn Read,
     to: &'a mut dyn Write,
-    digest: Sha256,
+    to_hash: mpsc::SyncSender<Vec<u8>>,
     bytes: u64,
 }
 
@@ -62,7 +66,7 @@ impl Read for Tee<'_> {
         let length = self.from.read(buffer)?;
 
         self.to.write_all(&buffer[..length])?;
-        self.digest.update(&buffer[..length]);
+        self.to_hash.send(buffer[..length].to_vec()).map_err(io::Error::other)?;
         self.bytes += length as u64;
         Ok(length)
     }
@@ -79,12 +83,20 @@ pub(super) fn transfer(
     to: &mut dyn Write,
 ) -> Result<(u64, String)> {
     let from = &mut run.progress.reading(from, copy.bytes);
-    let mut tee = Tee { run, from, to, digest: Sha256::new(), bytes: 0 };
 
-    let checked = check_entries(copy, BufReader::with_capacity(1 << 18, &mut tee));
+    // Without SHA instructions in the CPU, hashing is the slowest part, and the copy must not wait
+    // for it after every read.
+    let (to_hash, chunks) = mpsc::sync_channel(WAITING_CHUNKS);
+    let hashing = thread::spawn(move || digest::checksum(chunks));
+
+    let mut tee = Tee { run, from, to, to_hash, bytes: 0 };
+    let checked = check_entries(copy, BufReader::with_capacity(CHUNK, &mut tee));
     run.context.stop_if_interrupted()?;
     checked.context("the archive cannot be read to its end")?;
-    Ok((tee.bytes, hex::encode(tee.digest.finalize())))
+
+    drop(tee.to_hash);
+    let sha256 = hashing.join().map_err(|_| anyhow!("the checksum could not be computed"))?;
+    Ok((tee.bytes, sha256))
 }
 
 fn check_entries(copy: &BrokerCopy, archive: impl Read) -> Result<()> {
