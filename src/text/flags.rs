@@ -23,9 +23,9 @@ const KUBECTL: Flags = Flags {
                    --max-unavailable --namespace --output --patch --patch-file --raw --replicas \
                    --resource --role --selector --serviceaccount --sort-by --tail --timeout \
                    --type --verb",
-    joined: "--cascade --chunk-size --dry-run --for --force-conflicts --from-file --name \
-             --output --patch --port --replicas --selector --since --since-time --tail \
-             --timeout --type --validate --verbs --wait",
+    joined: "--cascade --chunk-size --dry-run --for --force-conflicts --from-env-file \
+             --from-file --name --output --patch --port --replicas --selector --since \
+             --since-time --tail --timeout --type --validate --verbs --wait",
 };
 
 const HELM: Flags = Flags {

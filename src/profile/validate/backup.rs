@@ -1,5 +1,6 @@
 //! Reads the section `backup`.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use super::section::{Expected, Section};
@@ -34,9 +35,10 @@ pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> 
         }
         Some(value.to_owned())
     };
-    let is_cron = |cron: &str| may_match(SCHEDULE)(cron);
+    let cron = "five cron fields (minute 0-59, hour 0-23, day 1-31, month 1-12, weekday 0-6), such \
+                as \"0 2 * * *\"";
     let settings = BackupSettings {
-        schedule: text("schedule", &is_cron, "five fields of cron, such as \"0 2 * * *\""),
+        schedule: text("schedule", &is_cron, cron),
         secret: text("secret", &is_dns_name, "the name of a Secret"),
         image: text("image", &|image| !image.trim().is_empty(), "a container image"),
         keep: keep.and_then(|keep| u32::try_from(keep).ok()),
@@ -44,24 +46,50 @@ pub(super) fn read(top: &Section<'_>, path: &Path, errors: &mut Diagnostics) -> 
         repository,
     };
 
-    if settings.schedule.is_some()
-        && let Some(missing) = missing_for_schedule(&settings)
-    {
-        errors.at_value(&section.path("schedule"), format!("needs {missing}"));
+    if settings.schedule.is_some() {
+        for (key, problem) in lacking_for_schedule(&settings) {
+            if !errors.has(&section.path(key)) {
+                errors.at_value(&section.path(key), problem);
+            }
+        }
     }
     settings
 }
 
-fn missing_for_schedule(settings: &BackupSettings) -> Option<&'static str> {
-    let is_on_server =
-        settings.repository.as_ref().is_some_and(|location| !location.is_on_this_computer());
-    if !is_on_server {
-        Some("a restic repository on a server, such as `repository: s3:HOST/BUCKET`")
-    } else if settings.secret.is_none() {
-        Some("`secret`, the name of a Secret with RESTIC_PASSWORD")
-    } else if settings.image.is_none() {
-        Some("`image`, mqctl's container image in your registry")
-    } else {
-        None
+/// Each field that the scheduled job can't do without, with an example.
+fn lacking_for_schedule(settings: &BackupSettings) -> Vec<(&'static str, String)> {
+    const ON_SERVER: &str = "a schedule needs a restic repository on a server, such as \
+                             `repository: s3:s3.example.com/backups`";
+    const SECRET: &str = "a schedule needs a Secret with RESTIC_PASSWORD and the storage's access \
+                          keys, such as `secret: restic`";
+    const IMAGE: &str = "a schedule needs mqctl's container image in your registry, such as \
+                         `image: registry.example.com/mqctl:1`";
+
+    let mut lacking = Vec::new();
+    match &settings.repository {
+        None => lacking.push(("repository", format!("missing; {ON_SERVER}"))),
+        Some(location) if location.is_on_this_computer() => {
+            lacking.push(("repository", format!("the job can't reach a folder; {ON_SERVER}")));
+        }
+        Some(_) => {}
     }
+    if settings.secret.is_none() {
+        lacking.push(("secret", format!("missing; {SECRET}")));
+    }
+    if settings.image.is_none() {
+        lacking.push(("image", format!("missing; {IMAGE}")));
+    }
+    lacking
+}
+
+/// Kubernetes would only reject an hour of 24 in the last step of an upgrade.
+fn is_cron(cron: &str) -> bool {
+    const RANGES: [RangeInclusive<u32>; 5] = [0..=59, 0..=23, 1..=31, 1..=12, 0..=6];
+
+    let is_in_range = |(field, range): (&str, RangeInclusive<u32>)| {
+        let without_steps = field.split(',').filter_map(|part| part.split('/').next());
+        let values = without_steps.flat_map(|part| part.split('-'));
+        values.filter_map(|value| value.parse().ok()).all(|number| range.contains(&number))
+    };
+    may_match(SCHEDULE)(cron) && cron.split(' ').zip(RANGES).all(is_in_range)
 }
