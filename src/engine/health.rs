@@ -20,7 +20,7 @@ pub(crate) const STEP: StepId = StepId("verify the health");
 
 /// The time limit of the check. After a cluster has formed, it may take a moment until every broker
 /// sees all others.
-const LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 
 /// Asks every broker until all of them report a healthy release. It fails if a broker still reports
 /// a problem or does not answer at the time limit. The exit code depends on the problem.

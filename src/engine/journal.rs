@@ -9,7 +9,7 @@ use anyhow::{Result, bail};
 
 use super::execution::Execution;
 use super::report::ExecutionReport;
-use super::{Action, LeaseRequest, Plan, Task};
+use super::{Action, LeaseRequest, Loss, Plan, Task};
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -96,12 +96,17 @@ impl<'a> Journals<'a> {
         let others = own.additional.iter().map(|other| (&other.target, &other.claim));
         let writers = std::iter::once((&plan.target, own)).chain(others);
 
+        // Other commands, such as `queues purge`, delete only what the user wants to get rid of.
+        let gives_up_data = context.operation == Some(OperationKind::Recover)
+            && plan.steps.iter().flat_map(|step| &step.losses).any(Loss::keeps_volume);
+
         let entry = Entry {
             time: Timestamp(context.now().as_second()),
             user: context.user(),
             command: describe_command(context),
             summary: plan.summary.clone(),
             changes: plan.notes.profile_changes.clone(),
+            gives_up_data,
             outcome: None,
         };
         Self {

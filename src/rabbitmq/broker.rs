@@ -98,6 +98,8 @@ pub enum Function {
     #[strum(serialize = "mqctl_migration:delete_shovels")]
     DeleteShovels,
 
+    #[strum(serialize = "mqctl_data_id:write")]
+    WriteDataId,
     #[strum(serialize = "mqctl_backup:describe")]
     DescribeData,
     #[strum(serialize = "mqctl_backup:count")]
@@ -187,6 +189,7 @@ impl Function {
             | Self::DeleteMigrationUser
             | Self::CreateShovels
             | Self::DeleteShovels
+            | Self::WriteDataId
             | Self::DisconnectClients
             | Self::StopBroker
             | Self::StartBroker

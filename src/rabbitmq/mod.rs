@@ -158,6 +158,9 @@ pub struct BrokerStatus {
     /// The bytes of free disk space below which the broker raises an alarm.
     #[serde(skip_serializing)]
     pub disk_limit: Option<u64>,
+    /// The ID that a backup has written into the data folder; empty if there is none.
+    #[serde(skip_serializing)]
+    pub data_id: Option<String>,
     /// Seconds.
     pub uptime: Option<u64>,
     /// Queues of the whole cluster.

@@ -52,6 +52,12 @@ fn call_function(
         "mqctl_users:write" => json!({"problem": null}),
         "mqctl_backup:count" | "mqctl_users:read" | "mqctl_tls:log_in" => json!({}),
 
+        "mqctl_data_id:write" => {
+            let file = format!("answer.{pod}");
+            cluster.change_json(&file, |status| status["dataId"] = input["id"].clone());
+            ok
+        }
+
         "mqctl_traffic:sample" => cluster.json(&format!("traffic.{pod}")).unwrap_or_else(
             || json!({"members": [format!("rabbit@{pod}")], "hasStatistics": true}),
         ),

@@ -6,7 +6,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::RepositoryArgs;
-use super::repository::Backup;
+use super::repository::{Backup, Entry};
+use super::retention::Protection;
 use crate::commands::doctor::snapshot::duration;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -41,10 +42,28 @@ struct Summary {
     messages: u64,
     cold: bool,
     verified: Option<Timestamp>,
+    /// Why retention never deletes it.
+    kept: Option<String>,
 }
 
-impl From<Backup> for Summary {
-    fn from(Backup { entry, manifest, .. }: Backup) -> Self {
+/// `backups` are in the order of the list, the newest first.
+fn summarize(backups: &[Backup]) -> Vec<Summary> {
+    let entries: Vec<Entry> = backups.iter().map(|backup| backup.entry.clone()).collect();
+
+    // Only the newest backup of each installation knows which losses still count.
+    let mut losses = Vec::new();
+    for (position, Backup { entry, manifest, .. }) in backups.iter().enumerate() {
+        if !entries[..position].iter().any(|newer| newer.has_same_origin(entry)) {
+            losses.extend_from_slice(&manifest.lineage.losses);
+        }
+    }
+
+    let protection = |backup: &Backup| Protection::find(&backup.entry, &entries, &losses);
+    backups.iter().map(|backup| Summary::new(backup, protection(backup))).collect()
+}
+
+impl Summary {
+    fn new(Backup { entry, manifest, .. }: &Backup, protection: Option<Protection>) -> Self {
         Self {
             time: manifest.began,
             version: manifest.newest().version.clone(),
@@ -53,8 +72,9 @@ impl From<Backup> for Summary {
             messages: manifest.messages(),
             cold: manifest.is_cold,
             verified: entry.verified(),
-            id: entry.id,
-            namespace: entry.namespace,
+            id: entry.id.clone(),
+            namespace: entry.namespace.clone(),
+            kept: protection.map(|protection| protection.to_string()),
         }
     }
 }
@@ -68,7 +88,7 @@ pub(super) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
     for entry in repository.entries(release.name())?.iter().filter(|entry| entry.is_complete()) {
         context.stop_if_interrupted()?;
         match repository.read(entry) {
-            Ok(backup) => backups.push(Summary::from(backup)),
+            Ok(backup) => backups.push(backup),
             Err(error) => {
                 output::print_error(&error);
                 exit_code = ExitCode::Failed;
@@ -76,6 +96,7 @@ pub(super) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
         }
     }
 
+    let backups = summarize(&backups);
     if context.json() {
         output::print_json(&json!({
             "apiVersion": "mqctl/v1",
@@ -93,6 +114,13 @@ pub(super) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
     } else {
         page.blank();
         page.table(table(&backups, &release.target.namespace, context.now().as_second()));
+    }
+
+    let kept = backups.iter().filter_map(|backup| Some((&backup.id, backup.kept.as_ref()?)));
+    let kept: Vec<String> = kept.map(|(id, reason)| format!("Keeping {id}, {reason}.")).collect();
+    if !kept.is_empty() {
+        page.blank();
+        page.lines(kept);
     }
     output::print_result(page);
     Ok(exit_code)

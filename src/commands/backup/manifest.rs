@@ -16,6 +16,7 @@ use crate::kube::target::Target;
 use crate::rabbitmq::broker::Function;
 use crate::release::journal::recovery::is_broker_name;
 use crate::release::live::MAX_BROKERS;
+use crate::release::state::lineage::Lineage;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, is_dns_name, is_name_char, parse_thousandths};
 use crate::text::printable::is_harmless;
@@ -51,6 +52,8 @@ pub struct Manifest {
     pub(super) profile: String,
     pub(super) username: String,
     pub(super) password_fingerprint: Option<String>,
+    #[serde(default)]
+    pub(super) lineage: Lineage,
     /// By ordinal, which is from the newest copy to the oldest. It is never empty.
     pub(super) copies: Vec<BrokerCopy>,
     pub(super) queues: Vec<CountedQueue>,
@@ -170,6 +173,7 @@ impl Manifest {
             ("copies", (1..=MAX_BROKERS as usize).contains(&brokers) && pods.len() == brokers),
             ("image", is_word(&self.image, "/:@")),
             ("pullSecrets", self.pull_secrets.iter().all(|name| is_dns_name(name))),
+            ("lineage", self.lineage.is_valid()),
             ("user", self.user != Some(0)),
             ("mount", is_plain_path(&self.mount) && !is_scratch_folder),
             ("username", self.username.chars().all(is_harmless)),

@@ -28,6 +28,7 @@ pub(crate) mod move_volumes;
 pub(crate) mod offer;
 mod repository;
 pub(crate) mod restore;
+mod retention;
 pub(crate) mod schedule;
 pub(crate) mod verify;
 mod volumes;

@@ -1,6 +1,7 @@
 //! Offers a backup or a restore in the plans of other commands.
 
 use crate::profile::{Profile, Release};
+use crate::release::state::lineage::{self, DataLoss, RECOMMENDED_FOR};
 use crate::release::state::{BrokerSet, ClusterState};
 use crate::system::units::count;
 use crate::text::{Command, Text, mqctl, text};
@@ -22,18 +23,40 @@ pub(crate) fn create(profile: &Profile) -> Command {
     }
 }
 
-/// For a plan that loses data: a backup if one is possible, and else the last one.
-pub(crate) fn before_loss(release: &Release, state: &ClusterState) -> Option<Text> {
-    backup_first(release, state).or_else(|| restore_instead(release, state))
+/// For a plan that loses data: a backup if one is possible, and else the last one. After an earlier
+/// loss, a new backup would only save what is left, so the one from before that loss is offered too.
+pub(crate) fn before_loss(release: &Release, state: &ClusterState) -> Vec<Text> {
+    match backup_first(release, state) {
+        Some(backup) => [backup].into_iter().chain(undo_earlier_loss(release, state)).collect(),
+        None => restore_instead(release, state),
+    }
 }
 
-/// `None` if the release has no backup.
-pub(crate) fn restore_instead(release: &Release, state: &ClusterState) -> Option<Text> {
-    let last = state.journal.last_backup.as_ref()?;
+/// Offers the last backup from before a loss of data, and the last one of all.
+pub(crate) fn restore_instead(release: &Release, state: &ClusterState) -> Vec<Text> {
+    let Some(last) = &state.journal.last_backup else { return Vec::new() };
     let offer = format!(
         "a restore may lose less: it brings back {} from {}, and loses all that came later: ",
         count(last.messages, "message"),
         last.time
     );
-    Some(text![offer, last.restore_command(&release.profile.name)])
+    let offer = text![offer, last.restore_command(&release.profile.name)];
+    undo_earlier_loss(release, state).into_iter().chain([offer]).collect()
+}
+
+/// `None` unless the last backup was made soon after a loss of data.
+fn undo_earlier_loss(release: &Release, state: &ClusterState) -> Option<Text> {
+    let last = state.journal.last_backup.as_ref()?;
+    let loss = lineage::best_to_restore(&last.lineage.losses, RECOMMENDED_FOR, last.time)?;
+    Some(undo_loss(&release.profile, loss))
+}
+
+pub(super) fn undo_loss(profile: &Profile, loss: &DataLoss) -> Text {
+    let DataLoss { backup, cause, .. } = loss;
+    let offer = format!(
+        "{cause}; to go back to the last backup before that, with {} from {}: ",
+        count(backup.messages, "message"),
+        backup.time
+    );
+    text![offer, backup.restore_command(&profile.name)]
 }

@@ -1,9 +1,16 @@
 //! The `CronJob` of `backup.schedule`. It lies outside the Helm release, so it works with any chart.
 
+use std::sync::Arc;
+
+use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::volumes::{LONGEST_COPY, Volumes};
-use crate::engine::Step;
+use super::archive::ASSUMED_RATE;
+use super::create::planner::RESTART;
+use super::repository::PASSWORD_VARIABLES;
+use super::volumes::{LONGEST_COPY, RESTART_OF_POD, Volumes};
+use crate::context::Context;
+use crate::engine::{Guard, Step};
 use crate::kube::kubectl;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::objects::{Kind, ObjectName};
@@ -14,6 +21,9 @@ use crate::release::state::ClusterState;
 use crate::release::state::backup::{BackupJob, SCHEDULE};
 use crate::system::digest;
 use crate::system::process::StdinPart;
+use crate::system::secret::SecretStore;
+use crate::text::{Text, text};
+use crate::ui::output::format_age;
 
 const KINDS: [Kind; 4] = [Kind::CronJob, Kind::RoleBinding, Kind::Role, Kind::ServiceAccount];
 
@@ -38,12 +48,55 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
 
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
     let title = format!("CronJob {}", BackupJob::name(&target.release));
-    let step = Step::changes(&title, format!("makes a backup at `{schedule}` (UTC)"))
+    let mut step = Step::changes(&title, format!("makes a backup at `{schedule}` (UTC)"))
         .effects(effects(&title, &volumes))
         .run(kubectl::annotate_secret(target, &names.secret, SCHEDULE, &digest))
         .run(kubectl::apply(target, &object_names(target), vec![StdinPart::Text(list.to_string())]))
         .done(format!("{title} written"));
+    if let Some(name) = profile.backup.secret.clone() {
+        step.guards.push(Arc::new(JobSecret { target: target.clone(), name }));
+    }
     Some(step)
+}
+
+/// Warns if the job won't find its password. That's no reason to refuse the plan: the Secret can be
+/// created afterwards, and a restore into a new cluster must not depend on it.
+#[derive(Debug)]
+struct JobSecret {
+    target: Target,
+    name: String,
+}
+
+impl Guard for JobSecret {
+    fn check(&self, context: &Context) -> Result<Vec<Text>> {
+        let Self { target, name } = self;
+
+        let get = kubectl::get(target, &[format!("secret/{name}")]);
+        let reply = context.tools.run(&get, &SecretStore::default())?;
+        if !reply.success() {
+            return Ok(vec![format!("can't check that the backup Secret `{name}` exists").into()]);
+        }
+
+        let has_password =
+            |secret: &Value| PASSWORD_VARIABLES.iter().any(|key| secret["data"].get(key).is_some());
+        let create =
+            target.kubectl(&["create", "secret", "generic", name, "--from-env-file=restic.env"]);
+        let (problem, fix) = match kubectl::items(&reply).first() {
+            Some(secret) if has_password(secret) => return Ok(Vec::new()),
+            Some(_) => {
+                let print = create.args(["--dry-run=client", "--output=yaml"]);
+                let merge = target.kubectl(&["apply", "--server-side", "--filename", "-"]);
+                ("has no RESTIC_PASSWORD", text![print, " | ", merge])
+            }
+            None => ("does not exist", create.into()),
+        };
+
+        let advice = format!(
+            "scheduled backups will fail, because Secret `{name}` {problem}. Put RESTIC_PASSWORD and \
+             the storage's access keys into restic.env, as NAME=VALUE lines, then run: "
+        );
+        Ok(vec![text![advice, fix]])
+    }
 }
 
 /// `None` if the release has no schedule.
@@ -70,7 +123,8 @@ fn effects(title: &str, volumes: &Volumes<'_>) -> Vec<String> {
     let secret = settings.secret.as_deref().unwrap_or_default();
 
     let mut effects = vec![
-        format!("{title} runs the image `{image}` with Secret `{secret}`, and stops brokers for each backup"),
+        format!("{title} runs the image `{image}` with Secret `{secret}`"),
+        downtime(volumes),
         "its service account may read the password and the Erlang cookie, run commands in the brokers, \
          create ConfigMaps, and write the release's journal"
             .to_owned(),
@@ -81,6 +135,25 @@ fn effects(title: &str, volumes: &Volumes<'_>) -> Vec<String> {
         effects.push(further.to_owned());
     }
     effects
+}
+
+fn downtime(volumes: &Volumes<'_>) -> String {
+    let Release { profile, names, .. } = volumes.release;
+    let restart = if volumes.needs_helper_pods() { RESTART_OF_POD } else { RESTART };
+    let per_gibibyte = format_age((1 << 30) / ASSUMED_RATE);
+
+    if profile.backup.cold || names.pods.len() < 3 {
+        let restart = format_age(restart * names.pods.len() as u64);
+        return format!(
+            "every backup stops all brokers, so all queues are unavailable for about {restart} plus \
+             {per_gibibyte} per GiB of data"
+        );
+    }
+    format!(
+        "every backup stops each broker for about {} plus {per_gibibyte} per GiB of data: one at a \
+         time where that is safe, otherwise all together",
+        format_age(restart)
+    )
 }
 
 fn objects(volumes: &Volumes<'_>) -> [Value; 4] {

@@ -139,7 +139,7 @@ fn prepare(
             .map(|import| one_line(&import.definitions.file.to_string_lossy())),
     };
 
-    let offer = offer::before_loss(release, &state).filter(|_| !is_replaced);
+    let offer = if is_replaced { Vec::new() } else { offer::before_loss(release, &state) };
     if !is_replaced {
         quota::require_room_to_replace(&context.tools, release, &state.claims)?;
     }

@@ -22,7 +22,7 @@ pub(super) enum LastBackup {
 
 impl LastBackup {
     pub(super) fn of(context: &Context, target: &Target, state: &ClusterState) -> Self {
-        let Some(note) = state.journal.last_backup.clone() else {
+        let Some(note) = state.journal.last_backup.as_ref().map(BackupNote::without_lineage) else {
             return Self::Definitions(
                 BackupFolder::of(context, target).and_then(|folder| folder.last()),
             );

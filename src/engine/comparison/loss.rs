@@ -28,6 +28,13 @@ pub(crate) enum Loss {
     ReplicatedMessages,
 }
 
+impl Loss {
+    /// Whether the broker goes on with the rest of the data on its volume.
+    pub(crate) fn keeps_volume(&self) -> bool {
+        !matches!(self, Self::Everything | Self::Claim(_) | Self::Broker(_))
+    }
+}
+
 /// The losses of all steps of a plan.
 pub(super) struct Announced<'a>(pub(super) Vec<&'a Loss>);
 

@@ -9,7 +9,7 @@ read(#{<<"details">> := Details} = Input) ->
     IsRunning = mqctl_errors:or_null(fun rabbit:is_running/0),
     Always = [node, version, khepri, members, isPaused, isStopped, alarms, memory, memoryLimit, watermark, diskFree, diskLimit, uptime],
     Credentials = [authBackends, cookie, cookieFile, login],
-    WhileRunning = [flagsOff, users, serving, wal | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
+    WhileRunning = [flagsOff, users, serving, wal, dataId | [ binary_to_atom(Detail, utf8) || Detail <- Details ]],
 
     Fields = Always ++ Credentials ++ [ Field || IsRunning =:= true, Field <- WhileRunning ],
     Peers = try mqctl_health:peers() catch _:_ -> #{} end,
@@ -45,6 +45,8 @@ fact(wal, _) ->
     #{wal_max_size_bytes := Limit, wal_data_dir := Folder} = ra_system:fetch(quorum_queues),
     Sizes = [ filelib:file_size(filename:join(Folder, File)) || File <- filelib:wildcard("*.wal", Folder) ],
     #{bytes => lists:sum(Sizes), limit => Limit};
+fact(dataId, _) ->
+    mqctl_data_id:read();
 fact(diskLimit, _) ->
     integer(rabbit_disk_monitor:get_disk_free_limit());
 fact(diskFree, _) ->

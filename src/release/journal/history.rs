@@ -25,6 +25,9 @@ pub struct Entry {
     pub summary: String,
     /// How the profile differs from the one that was applied before.
     pub changes: Vec<Change>,
+    /// The command was a recovery that gave up queues or messages on a volume that it kept.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub gives_up_data: bool,
     /// `None` while the command runs, and if it was killed.
     pub outcome: Option<Outcome>,
 }
@@ -51,6 +54,10 @@ pub struct Change {
 }
 
 impl Entry {
+    fn is_restore(&self) -> bool {
+        self.command == "backup restore"
+    }
+
     /// Truncates the entry and masks its secrets. `redact` masks the secrets in a string.
     pub(crate) fn sanitized(mut self, redact: impl Fn(&str) -> String) -> Self {
         let total = self.changes.len();
@@ -79,6 +86,23 @@ impl Journal {
         while self.history.len() > MAX_ENTRIES || json_size(&self.history) > MAX_BYTES {
             self.history.remove(0);
         }
+    }
+
+    /// Whether the last restore started at this time or later, and succeeded.
+    pub(crate) fn was_restored_since(&self, time: Timestamp) -> bool {
+        let last = self.history.iter().rfind(|entry| entry.is_restore());
+        last.is_some_and(|entry| entry.time >= time && entry.outcome == Some(Outcome::Succeeded))
+    }
+
+    /// Whether a command has lost data since this time, without a restore bringing it back. What a
+    /// restore itself reports as missing, another one wouldn't bring back either.
+    pub(crate) fn has_lost_data_since(&self, time: Timestamp) -> bool {
+        self.history.iter().any(|entry| {
+            (entry.gives_up_data || entry.outcome == Some(Outcome::DataMissing))
+                && entry.time >= time
+                && !entry.is_restore()
+                && !self.was_restored_since(entry.time)
+        })
     }
 
     /// The changes of the profile since the last command that succeeded, the oldest first.

@@ -49,7 +49,9 @@ pub struct Journal {
     /// Set while the messages are being moved to another release, and afterwards.
     pub migration: Option<Migration>,
     pub timed_out_strategy: Option<TimedOutStrategy>,
+    /// The last backup that was made or restored.
     pub last_backup: Option<BackupNote>,
+    /// Set when a backup starts, and cleared once it is complete.
     pub failed_backup: Option<Timestamp>,
 
     /// The oldest entry comes first.
@@ -112,6 +114,7 @@ impl Journal {
             ("sizeBeforeShutdown", self.size_before_shutdown.is_none_or(is_size)),
             ("replacedSecrets", self.replaced_secrets.iter().all(|name| is_dns_name(name))),
             ("stop", self.stop.as_ref().is_none_or(|stop| is_size(stop.replicas))),
+            ("lastBackup", self.last_backup.as_ref().is_none_or(|note| note.lineage.is_valid())),
             ("migration", self.migration.as_ref().is_none_or(Migration::is_valid)),
         ];
         fields.into_iter().find(|(_, is_valid)| !is_valid).map(|(field, _)| field)

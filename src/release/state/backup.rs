@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::lineage::Lineage;
 use crate::profile::backup::Location;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::ParseError;
@@ -58,9 +59,16 @@ pub struct BackupNote {
     pub repository: Location,
     pub time: Timestamp,
     pub messages: u64,
+    #[serde(default, skip_serializing_if = "Lineage::is_empty")]
+    pub lineage: Lineage,
 }
 
 impl BackupNote {
+    /// The note as users see it.
+    pub(crate) fn without_lineage(&self) -> Self {
+        Self { lineage: Lineage::default(), ..self.clone() }
+    }
+
     /// A repository on a server is left out, so that the command uses the profile's. Otherwise,
     /// pasting it would send the user's credentials to a server that the note has chosen.
     pub(crate) fn restore_command(&self, name: &str) -> Command {

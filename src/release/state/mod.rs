@@ -35,6 +35,7 @@ pub use unfinished::Unfinished;
 pub mod backup;
 mod baseline;
 mod from_objects;
+pub mod lineage;
 pub(crate) mod operator;
 pub(crate) mod pod;
 mod pod_template;

@@ -252,6 +252,12 @@ fn backup(caller: &Caller<'_>) {
     assert_eq!(data["folder"], "/var/lib/rabbitmq/mnesia/rabbit@mq-0.mq-headless");
     assert_eq!(data["otherFolders"], json!([]));
 
+    let query = json!({"username": "user", "details": []});
+    let data_id = || caller.call(Function::ReadStatus, query.clone())["dataId"].take();
+    assert_eq!(data_id(), "");
+    caller.call(Function::WriteDataId, json!({"id": "2026-01-01T02-00-00Z"}));
+    assert_eq!(data_id(), "2026-01-01T02-00-00Z");
+
     caller.call(Function::DisconnectClients, json!({}));
     let census = caller.call(Function::CountMessages, json!({}));
     assert_eq!([0, 1, 2].map(|index| census["queues"][index]["messages"].clone()), [2, 5, 3]);

@@ -7,6 +7,10 @@ use crate::harness::objects;
 use crate::harness::world::{PROFILE, World};
 use crate::plan::overview;
 
+mod health;
+mod retention;
+mod schedule;
+
 const SETTINGS: &str = "backup: {repository: ../backups}\n";
 pub const ID: &str = "2026-01-01T02-00-00Z";
 const CREATE: [&str; 4] = ["backup", "create", "prodmq", "--yes"];
@@ -21,14 +25,44 @@ fn data(pod: &str, bytes: u64) -> Value {
     })
 }
 
+/// A classic queue on the first broker.
+fn queue(messages: u64, transient: u64) -> Value {
+    json!({
+        "vhost": "/", "name": "thumbs", "type": "classic", "members": ["rabbit@prodmq-0"],
+        "messages": messages, "transient": transient,
+        "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false,
+    })
+}
+
+fn answer_with_queues(world: &World, queues: &[Value]) {
+    let answer = format!("mqctl {}", json!({"queues": queues}));
+    world.respond_first("kubectl * exec *mqctl_backup:count*", &answer);
+}
+
 /// Each broker has this many bytes.
 fn answer_with_data(world: &World, bytes: u64) {
-    let queue = json!({
-        "vhost": "/", "name": "thumbs", "type": "classic", "messages": 500, "transient": 120,
-        "unacked": 0, "consumers": 0, "isTemporary": false, "hasRetention": false,
-    });
     world.answer("kubectl * exec *mqctl_backup:describe*", &data("prodmq-0", bytes));
-    world.answer("kubectl * exec *mqctl_backup:count*", &json!({"queues": [queue]}));
+    answer_with_queues(world, &[queue(500, 120)]);
+}
+
+fn change_broker(world: &World, pod: &str, edit: impl Fn(&mut Value)) {
+    crate::discovery::change(world, &format!("answer.{pod}"), edit);
+}
+
+/// The brokers stop and start, and their archives are empty.
+fn let_brokers_be_copied(world: &World) {
+    for function in ["disconnect", "stop", "start"] {
+        world.answer(&format!("kubectl * exec *mqctl_backup:{function}*"), &json!("ok"));
+    }
+    world.answer("kubectl * exec *mqctl_cluster:evidence*", &json!({"stopped": true}));
+    world.respond("kubectl * exec * tar -C *", 0, &"\0".repeat(1024), "");
+}
+
+/// A running release of which a backup succeeds.
+fn copyable() -> World {
+    let world = running(1 << 20);
+    let_brokers_be_copied(&world);
+    world
 }
 
 pub fn running(bytes: u64) -> World {

@@ -1,13 +1,17 @@
 //! `mqctl backup create NAME`
 
+use std::collections::BTreeMap;
+
 use anyhow::Result;
 use clap::Args;
 
-use super::RepositoryArgs;
-use super::counts::Census;
+use super::counts::{Census, CountedQueue};
 use super::manifest::{BrokerCopy, FORMAT, Manifest};
 use super::repository::{Backup, Entry, Repository};
+use super::retention::{self, Retention};
 use super::volumes::{self, Volumes};
+use super::{RepositoryArgs, offer};
+use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::engine::{Plan, lease};
@@ -17,6 +21,8 @@ use crate::error::{ErrorKind, Failure};
 use crate::operations::offline::Offline;
 use crate::profile::{Release, record};
 use crate::rabbitmq::broker::{self, Function};
+use crate::rabbitmq::pod_of;
+use crate::release::health::fetch::HealthReport;
 use crate::release::live::Live;
 use crate::release::observe::require_readable_journal;
 use crate::release::observe::{StateQuery, require_permissions_for};
@@ -24,6 +30,8 @@ use crate::release::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
 use crate::release::queues::fetch_queues;
 use crate::release::refusals::{refusal, require_running_set, unread_queues};
 use crate::release::state::ClusterState;
+use crate::release::state::backup::BackupId;
+use crate::release::state::lineage::{self, BrokerData, CurrentData, Lineage, RECOMMENDED_FOR};
 use crate::release::{credentials, discovery};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
@@ -32,13 +40,17 @@ use crate::text::{mqctl, text};
 use crate::ui::output;
 use planner::CreateInput;
 
-mod planner;
+mod health;
+pub(super) mod planner;
 mod tasks;
 
 /// Copy the volume of each broker while it is stopped
 ///
 /// Stops one broker at a time, so that quorum queues and streams keep serving. The classic queues of
 /// a broker are away during its copy, and lose their transient messages, as in any restart.
+///
+/// Refuses a release that isn't healthy, unless its only problem is a disk or memory alarm. Whatever
+/// --keep says, the last verified backup stays, and so does the last one from before a loss of data.
 ///
 /// If the backup fails, mqctl starts the brokers again. If mqctl is killed, the same command does
 /// that first.
@@ -83,7 +95,10 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
         Some(in_cluster) => in_cluster,
         None => credentials::local_to_compare(context, &release.profile)?.secrets,
     };
-    let plan = plan(args, context, &live, repository, &secrets)?;
+    require_running_set(live.release(), &live)?;
+    let health = health::require_healthy(context, &mut live, &secrets)?;
+
+    let plan = plan(args, context, &live, &health, repository, &secrets)?;
     let exit_code = context.run_plan(&plan, &mut secrets)?;
     if exit_code != ExitCode::Success {
         let has_started = context.clean_up(|| abandon(context, &release));
@@ -112,15 +127,15 @@ pub(super) fn observe(context: &Context, release: &Release) -> Result<Live> {
 }
 
 fn start_again(context: &Context, live: &Live) -> Plan {
-    let now = Timestamp(context.now().as_second());
     let timeout = context.timeout_or(live.release().profile.timeouts.boot);
-    Plan { timeout, ..planner::start_again(live, now) }
+    Plan { timeout, ..planner::start_again(live) }
 }
 
 fn plan(
     args: &CreateArgs,
     context: &Context,
     state: &Live,
+    health: &HealthReport,
     repository: Repository,
     secrets: &SecretStore,
 ) -> Result<Plan> {
@@ -130,14 +145,6 @@ fn plan(
     let volumes = Volumes { release, state, set };
     let offline = Offline::new(state, volumes.pod_fate(), "a backup")?;
 
-    let mut earlier = repository.entries(&target.release)?;
-    earlier.retain(|entry| entry.is_from(target, state));
-    let keep = args.keep.or(profile.backup.keep);
-    if keep.is_some() {
-        // A damaged backup must not take the place of a sound one.
-        earlier.retain(|entry| !entry.is_complete() || repository.read(entry).is_ok());
-    }
-
     let copies = describe_brokers(context, release, state)?;
     let cluster = fetch_queues(context, release, Some(&names.pods[0]))?
         .map_err(|reason| unread_queues(profile, &reason))?;
@@ -146,7 +153,7 @@ fn plan(
 
     let now = context.now();
     let is_cold = args.cold || profile.backup.cold || planner::reason_for_cold(&copies).is_some();
-    let manifest = Manifest {
+    let mut manifest = Manifest {
         began: Timestamp(now.as_second()),
         is_cold,
         copies,
@@ -157,24 +164,64 @@ fn plan(
     repository.require_room(manifest.bytes())?;
     require_restorable(&manifest)?;
 
-    let backup = Backup { repository, entry: Entry::new(target, now), manifest };
+    // Compare the release with its earlier backups, to find those that have to stay.
+    let entry = Entry::new(target, now);
+    let mut earlier = repository.entries(&target.release)?;
+    earlier.retain(|other| other.id < entry.id);
+
+    let current = CurrentData { state, data_ids: data_ids(names, health), now: manifest.began };
+    let previous = retention::previous_backup(&repository, &earlier, target, &current);
+    manifest.lineage = Lineage {
+        brokers: identify_data(&manifest, &current, &entry.id),
+        losses: retention::find_losses(previous.as_ref(), &manifest, &current),
+    };
+
+    let losses = &manifest.lineage.losses;
+    let keep = args.keep.or(profile.backup.keep);
+    earlier.retain(|other| other.is_from(target, state));
+    let retention = Retention::new(&repository, earlier, keep, losses);
+    let recent_loss = lineage::best_to_restore(losses, RECOMMENDED_FOR, current.now);
+    let restore_offer = recent_loss.map(|loss| offer::undo_loss(profile, loss));
+
+    let backup = Backup { repository, entry, manifest };
     let verify = mqctl!["backup", "verify", profile.name].args(args.place.flag());
     let next_steps = vec![text![format!("backup {} is complete.   ", backup.entry.id), verify]];
 
     // A copy within the pods needs only `exec`, which has just worked.
     let needs_permissions = volumes.needs_helper_pods();
-    let plan = planner::create(CreateInput {
-        offline,
-        volumes,
-        backup,
-        cluster: &cluster,
-        earlier,
-        keep,
-    })?;
+    let mut plan =
+        planner::create(CreateInput { offline, volumes, backup, cluster: &cluster, retention })?;
+    plan.warnings.extend(restore_offer);
     if needs_permissions {
         require_permissions_for(plan.ops(), state, target)?;
     }
     Ok(Plan { next_steps, timeout: context.timeout_or(profile.timeouts.boot), ..plan })
+}
+
+/// All brokers have answered, so their answers are in the order of the pods.
+fn data_ids<'a>(names: &'a ResourceNames, health: &'a HealthReport) -> BTreeMap<&'a str, &'a str> {
+    let answers = names.pods.iter().zip(&health.answers);
+    answers.filter_map(|(pod, answer)| Some((pod.as_str(), answer.data_id.as_deref()?))).collect()
+}
+
+/// A broker whose data has no ID yet gets the ID of the new backup.
+fn identify_data(
+    manifest: &Manifest,
+    current: &CurrentData<'_>,
+    new: &BackupId,
+) -> Vec<BrokerData> {
+    let mut brokers = Vec::new();
+    for pod in manifest.pods() {
+        let existing = current.data_ids.get(pod.as_str()).copied().unwrap_or_default();
+        let data_id = BackupId::try_from(existing.to_owned()).unwrap_or_else(|_| new.clone());
+
+        let is_only_here =
+            |queue: &&CountedQueue| matches!(&queue.members[..], [only] if pod_of(only) == pod);
+        let has_sole_copies =
+            manifest.queues.iter().filter(is_only_here).any(|it| it.lasting() > 0);
+        brokers.push(BrokerData { pod, data_id, has_sole_copies });
+    }
+    brokers
 }
 
 /// The brokers have chosen the names and paths, which a restore would refuse after all the work.
@@ -221,9 +268,6 @@ pub(super) fn describe_brokers(
     for (pod, reply) in names.pods.iter().zip(replies) {
         let copy: BrokerCopy = broker::read(&reply?)
             .map_err(|reason| not_whole(format!("`{pod}` does not answer: {reason}")))?;
-        if !state.ready().any(|ready| ready == pod) {
-            return Err(not_whole(format!("`{pod}` is not ready")).into());
-        }
         if copies.first().is_some_and(|first| first.version != copy.version) {
             return Err(not_whole("they run different versions".to_owned()).into());
         }

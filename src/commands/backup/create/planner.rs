@@ -3,28 +3,32 @@
 use std::slice;
 use std::sync::Arc;
 
+use serde_json::json;
+
+use super::health;
 use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
 use crate::commands::backup::archive::{ASSUMED_RATE, Mount};
 use crate::commands::backup::counts::Census;
 use crate::commands::backup::manifest::{BrokerCopy, Manifest};
-use crate::commands::backup::repository::{Backup, Entry, origin_file};
+use crate::commands::backup::repository::{Backup, origin_file};
+use crate::commands::backup::retention::Retention;
 use crate::commands::backup::volumes::{self, RESTART_OF_POD, Volumes};
-use crate::commands::deploy::planner::{log_in, ready_line};
+use crate::commands::deploy::planner::ready_line;
 use crate::context::operation::OperationKind;
 use crate::engine::{Plan, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::operations::offline::{self, Offline};
+use crate::rabbitmq::broker::Function;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::release::live::Live;
 use crate::release::refusals::refusal;
-use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, named};
 use crate::text::{Text, mqctl};
 use crate::ui::output::{format_age, format_bytes};
 
 /// Seconds for the stop and the start of a broker, for estimates.
-const RESTART: u64 = 15;
+pub(crate) const RESTART: u64 = 15;
 
 pub(super) struct CreateInput<'a> {
     pub(super) offline: Offline<'a>,
@@ -32,9 +36,7 @@ pub(super) struct CreateInput<'a> {
     /// The backup as it is expected to be.
     pub(super) backup: Backup,
     pub(super) cluster: &'a ClusterQueues,
-    /// The backups of this release, the newest first.
-    pub(super) earlier: Vec<Entry>,
-    pub(super) keep: Option<u32>,
+    pub(super) retention: Retention,
 }
 
 /// Why these brokers cannot be copied one at a time.
@@ -53,15 +55,17 @@ pub(super) fn reason_for_cold(copies: &[BrokerCopy]) -> Option<&'static str> {
 }
 
 /// # Errors
-/// The brokers are not one cluster, or could not start again after a full shutdown.
+/// The brokers could not start again after a full shutdown.
 pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
-    let CreateInput { offline, volumes, backup, cluster, earlier, keep } = input;
+    let CreateInput { offline, volumes, backup, cluster, retention } = input;
     let Volumes { release, state, .. } = volumes;
     let backup = Arc::new(backup);
     let manifest = &backup.manifest;
-    require_restartable(&volumes, manifest, cluster)?;
+    require_restartable(&volumes, manifest)?;
 
+    let began = manifest.began;
     let prepare = Step::changes("open the repository", backup.repository.to_string())
+        .record(&release.target, move |journal| journal.failed_backup = Some(began))
         .action(PrepareRepository { backup: Arc::clone(&backup), origin_file: origin_file(state) })
         .done("repository opened");
     let mut steps = vec![prepare];
@@ -70,13 +74,11 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     steps.extend(if manifest.is_cold { copier.all_together() } else { copier.in_turn() });
     steps[1].effects = effects(&volumes, manifest, cluster);
 
-    steps.push(
-        Step::changes("write the manifest", "with the checksums; only then the backup exists")
-            .action(WriteManifest(Arc::clone(&backup)))
-            .done("manifest written"),
-    );
-    steps.push(log_in(release));
-    steps.extend(delete_earlier(&backup, earlier, keep));
+    // The manifest comes before the last start: if that fails, the backup is needed all the more.
+    steps.insert(steps.len() - 1, write_manifest(&backup, &retention));
+    steps.splice(1..1, mark_data(&volumes, &backup));
+    steps.push(health::check_afterwards(release));
+    steps.extend(delete_earlier(&backup, retention));
 
     let order = if manifest.is_cold { "all stop together" } else { "one stops at a time" };
     Ok(Plan {
@@ -86,17 +88,8 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     })
 }
 
-fn require_restartable(
-    volumes: &Volumes<'_>,
-    manifest: &Manifest,
-    cluster: &ClusterQueues,
-) -> Result<(), Failure> {
+fn require_restartable(volumes: &Volumes<'_>, manifest: &Manifest) -> Result<(), Failure> {
     let profile = &volumes.release.profile;
-    if cluster.running != cluster.brokers || cluster.brokers.len() != manifest.copies.len() {
-        let failure = refusal(ErrorCode::NotWhole, "the brokers do not all run in one cluster");
-        return Err(failure.hint(mqctl!["doctor", profile.name]));
-    }
-
     let start_together = manifest.is_cold && manifest.newest().khepri && manifest.copies.len() > 1;
     let is_parallel = volumes.set["spec"]["podManagementPolicy"] == "Parallel";
     if start_together && volumes.needs_helper_pods() && !is_parallel {
@@ -213,12 +206,29 @@ fn effects(volumes: &Volumes<'_>, manifest: &Manifest, cluster: &ClusterQueues) 
     effects
 }
 
-fn delete_earlier(backup: &Arc<Backup>, earlier: Vec<Entry>, keep: Option<u32>) -> Option<Step> {
-    let (complete, mut entries): (Vec<_>, Vec<_>) =
-        earlier.into_iter().partition(Entry::is_complete);
-    // The new backup is one of those that are kept.
-    entries.extend(complete.into_iter().skip(keep.map_or(usize::MAX, |keep| keep as usize - 1)));
-    entries.retain(|entry| entry.id < backup.entry.id);
+/// Writes an ID to each volume that has none yet.
+fn mark_data(volumes: &Volumes<'_>, backup: &Backup) -> Option<Step> {
+    let id = &backup.entry.id;
+    let write = Function::WriteDataId.with(json!({"id": id}));
+
+    let mut step = Step::changes("mark the volumes", "so that later backups notice a loss of data");
+    for broker in backup.manifest.lineage.brokers.iter().filter(|broker| broker.data_id == *id) {
+        step = step.run(write.op(&volumes.release.target, &broker.pod));
+    }
+    (!step.actions.is_empty()).then(|| step.done("volumes marked"))
+}
+
+fn write_manifest(backup: &Arc<Backup>, retention: &Retention) -> Step {
+    let kept = retention.protected.iter().map(|(id, reason)| format!("also keeps {id}, {reason}"));
+
+    Step::changes("write the manifest", "with the checksums; this completes the backup")
+        .effects(kept.collect())
+        .action(WriteManifest(Arc::clone(backup)))
+        .done(format!("backup {} written", backup.entry.id))
+}
+
+fn delete_earlier(backup: &Arc<Backup>, retention: Retention) -> Option<Step> {
+    let entries = retention.deleted;
     if entries.is_empty() {
         return None;
     }
@@ -233,7 +243,7 @@ fn delete_earlier(backup: &Arc<Backup>, earlier: Vec<Entry>, keep: Option<u32>) 
 }
 
 /// Has no steps unless a backup was interrupted or has failed.
-pub(super) fn start_again(state: &Live, now: Timestamp) -> Plan {
+pub(super) fn start_again(state: &Live) -> Plan {
     let release = state.release();
 
     let mut steps = Vec::new();
@@ -241,8 +251,7 @@ pub(super) fn start_again(state: &Live, now: Timestamp) -> Plan {
         && let Some(set) = &state.manifest()
     {
         let volumes = Volumes { release, state, set };
-        let step = Step::changes("start the brokers", "that the backup has left stopped")
-            .record(&release.target, move |journal| journal.failed_backup = Some(now));
+        let step = Step::changes("start the brokers", "that the backup has left stopped");
         steps
             .push(offline::bring_all_back(state, step, volumes.pod_fate()).done("all brokers run"));
     }

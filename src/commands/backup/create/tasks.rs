@@ -201,8 +201,17 @@ impl Task for WriteManifest {
         let note = repository.select(&run.plan.target, Some(entry.id.as_str()))?.note();
 
         let release = &run.plan.target.release;
-        run.record(release, &|journal| journal.last_backup = Some(note.clone()))?;
-        run.report.finding::<Results>().note = Some(note);
+        let recorded = run.record(release, &|journal| {
+            journal.last_backup = Some(note.clone());
+            journal.failed_backup = None;
+        });
+
+        let results = run.report.finding::<Results>();
+        results.note = Some(note.without_lineage());
+        if let Err(error) = recorded {
+            let problem = "the backup is complete, but `status` and `doctor` won't know of it";
+            results.warnings.push(format!("{problem}: {error:#}"));
+        }
         Ok(())
     }
 }

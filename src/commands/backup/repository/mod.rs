@@ -26,6 +26,10 @@ use restic::Restic;
 mod folder;
 mod restic;
 
+/// restic takes the password of a repository from one of these.
+pub(super) const PASSWORD_VARIABLES: [&str; 3] =
+    ["RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND"];
+
 pub(super) const MANIFEST: &str = "manifest.json";
 /// The name of this file ends with the time of a successful `verify`, in seconds since 1970.
 const VERIFIED: &str = "verified-";
@@ -81,6 +85,15 @@ impl Entry {
 
     pub(super) fn is_from(&self, target: &Target, state: &ClusterState) -> bool {
         self.namespace == target.namespace && self.files.contains_key(&origin_file(state))
+    }
+
+    /// Whether the same installation has made both backups.
+    pub(super) fn has_same_origin(&self, other: &Self) -> bool {
+        self.namespace == other.namespace && self.origin() == other.origin()
+    }
+
+    fn origin(&self) -> Option<&String> {
+        self.files.keys().find(|name| name.starts_with(ORIGIN))
     }
 
     pub(super) fn verified(&self) -> Option<Timestamp> {
@@ -271,6 +284,7 @@ impl Backup {
             repository: self.repository.location.clone(),
             time: self.manifest.began,
             messages: self.manifest.messages(),
+            lineage: self.manifest.lineage.clone(),
         }
     }
 

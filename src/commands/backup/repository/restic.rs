@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use serde::Deserialize;
 
+use super::PASSWORD_VARIABLES;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program};
@@ -26,8 +27,7 @@ const WRONG_PASSWORD: i32 = 12;
 pub(super) fn require_usable(context: &Context) -> Result<()> {
     context.tools.require_installed(&Program::Restic)?;
 
-    let sources = ["RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND"];
-    if sources.iter().any(|name| context.variable(name).is_some()) {
+    if PASSWORD_VARIABLES.iter().any(|name| context.variable(name).is_some()) {
         return Ok(());
     }
     Err(Failure::new(ErrorKind::Usage, "restic has no password for the repository")

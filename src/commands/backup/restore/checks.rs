@@ -13,6 +13,9 @@ use crate::error::{ErrorKind, Failure};
 use crate::profile::Release;
 use crate::rabbitmq::versions::Series;
 use crate::release::state::ClusterState;
+use crate::release::state::backup::BackupId;
+use crate::release::state::lineage::{self, RECENT_FOR};
+use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, named};
 use crate::system::yaml;
 use crate::text::printable::one_line;
@@ -93,6 +96,38 @@ pub(super) fn require_own(
     );
     let restore = mqctl!["backup", "restore", release.profile.name, entry.id].args(flags);
     Err(refusal(&message).hint(restore.comment("replaces the data with it anyway")))
+}
+
+/// After a loss of data, the newest backup lacks just what the user probably wants back.
+pub(super) fn require_no_recent_loss(
+    context: &Context,
+    release: &Release,
+    newest: &Backup,
+    flags: &[&str],
+) -> Result<()> {
+    let Backup { repository, entry, manifest } = newest;
+    let mut losses = manifest.lineage.losses.clone();
+    if !losses.is_empty() {
+        // The backup from before a loss may be in another repository, or deleted by hand.
+        let entries = repository.entries(release.name())?;
+        losses.retain(|loss| entries.iter().any(|it| it.id == loss.backup.id && it.is_complete()));
+    }
+
+    let now = Timestamp(context.now().as_second());
+    let Some(loss) = lineage::best_to_restore(&losses, RECENT_FOR, now) else { return Ok(()) };
+
+    let restore = |id: &BackupId, moment: &str, messages: u64| {
+        let command = mqctl!["backup", "restore", release.profile.name, id].args(flags);
+        command.comment(format!("{moment} the loss, {}", count(messages, "message")))
+    };
+    let message = format!(
+        "the newest backup was made after {}, so name the one that you want to restore",
+        loss.cause
+    );
+    Err(refusal(&message)
+        .hint(restore(&loss.backup.id, "before", loss.backup.messages))
+        .hint(restore(&entry.id, "after", manifest.messages()))
+        .into())
 }
 
 /// RabbitMQ cannot rename a broker. Under another name it starts empty, beside the data.

@@ -71,6 +71,9 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let id = args.backup.as_deref().or(interrupted.as_ref().map(|note| note.backup.id.as_str()));
     let repository = args.place.open(context, release)?;
     let backup = &Arc::new(repository.select(&release.target, id)?);
+    if id.is_none() {
+        checks::require_no_recent_loss(context, release, backup, &args.place.flag())?;
+    }
 
     let local = credentials::local(context, &release.profile)?;
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;

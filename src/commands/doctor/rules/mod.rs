@@ -161,6 +161,7 @@ pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     }
 
     logged::add(snapshot, &mut findings);
+    backup::offer_restore(snapshot, &mut findings);
     for (_, finding) in &mut findings {
         without_profile::adapt(finding, snapshot);
     }

@@ -93,9 +93,9 @@ pub(super) fn kills(release: &mut Release) {
     run.wait_for_stderr("broker stopped", STEP);
     run.signal("INT");
     run.wait(STEP).expect(130).assert_stderr(&["all brokers run"]);
+    assert_eq!(ids(world), [""; 0]);
 
     kill_after(world, &CREATE, "copied");
-    assert_eq!(ids(world), [""; 0]);
     world.mqctl(&CREATE).expect(0);
 
     kill_after(world, &VERIFY, "created");

@@ -1,5 +1,6 @@
 //! Backups, restores and moves of volumes, each checked with the ledger.
 
+mod bad_days;
 mod changes;
 mod failures;
 mod forged;
@@ -48,6 +49,11 @@ pub(crate) fn tests() -> Vec<Test> {
         test("the page, with full node names", builtin(KHEPRI, 1).with_full_names(), page).long(),
         builtin(KHEPRI, 1).test("streams advertise the full name", advertised_host).long(),
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
+        test("a lost volume", builtin(KHEPRI, 1), bad_days::lost_volume).long(),
+        test("a wiped volume", builtin(MNESIA, 1), bad_days::wiped_volume).long(),
+        test("a disk alarm", builtin(KHEPRI, 1), bad_days::disk_alarm).long(),
+        test("a degraded queue", builtin(KHEPRI, 3), bad_days::queue_short_of_a_member).long(),
+        test("the Secret of a schedule", builtin(KHEPRI, 1), bad_days::secret_of_schedule).long(),
         test("a forged backup", builtin(KHEPRI, 1), forged::profile_and_manifest).long(),
         test("kills", builtin(KHEPRI, 1), failures::kills).long(),
         test("verify is isolated", builtin(KHEPRI, 3), isolation::traps).long(),
@@ -97,7 +103,7 @@ pub(super) fn round_trip(release: &mut Release) -> Vec<String> {
 
     // The balance doesn't follow dead letters yet, so it may miss a message that has left the delay
     // chain just before its broker stopped. The audit below checks that the message has arrived.
-    let restored = mqctl(world, &RESTORE, &["-o", "json"]);
+    let restored = mqctl(world, &RESTORE, &[&last_backup(world), "-o", "json"]);
     let report = restored.json();
     let balances = report["queues"].as_array().into_iter().flatten();
     let mut short = balances.filter(|queue| queue["isLost"] == true).peekable();
@@ -112,6 +118,12 @@ pub(super) fn round_trip(release: &mut Release) -> Vec<String> {
     }
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     ledger.audit(&Loss { newest: true, ..Loss::default() })
+}
+
+/// In the soak, a fault may have lost data, and `restore` then needs to be told the backup.
+fn last_backup(world: &World) -> String {
+    let list = world.mqctl(&["backup", "list", NAME, "-o", "json"]).expect(0).json();
+    list["backups"][0]["id"].as_str().expect("a backup").to_owned()
 }
 
 /// The other computer has neither the profile nor the secrets.

@@ -1,0 +1,31 @@
+%% The ID of a broker's data: a small file that is copied, restored and lost together with the messages. A backup that finds
+%% another ID than the previous backup did, or none, knows that the data has been lost in between.
+-module(mqctl_data_id).
+
+-export([read/0, write/1]).
+
+
+%% The ID is empty if no backup has written one.
+-spec read() -> binary().
+read() ->
+    case filelib:file_size(path()) of
+        Size when Size =:= 0; Size > 100 ->
+            <<>>;
+        _ ->
+            {ok, Id} = file:read_file(path()),
+            mqctl_text:from_bytes(Id)
+    end.
+
+
+-spec write(map()) -> ok.
+write(#{<<"id">> := Id}) ->
+    ok = filelib:ensure_dir(path()),
+    case file:write_file(path(), Id, [sync]) of
+        ok -> ok;
+        {error, Reason} -> mqctl_errors:fail("cannot write to the volume: ~ts", [file:format_error(Reason)])
+    end.
+
+
+%% The migration to Khepri deletes unknown files at the top of the data folder, but leaves the message stores alone.
+path() ->
+    filename:join([mqctl_versions:data_folder(), "msg_stores", "mqctl-data-id"]).
