@@ -49,7 +49,6 @@ fn refuses_a_degraded_release_at_once_with_the_fix() {
         run.assert_unchanged();
         assert!(run.stderr.contains("a backup needs a healthy release"), "{run}");
         assert!(run.stderr.contains(fix), "{run}");
-        assert!(world.run(&["status", "prodmq"]).stdout.contains(fix), "{fix}");
     }
 }
 

@@ -51,10 +51,18 @@ fn change_broker(world: &World, pod: &str, edit: impl Fn(&mut Value)) {
 
 /// The brokers stop and start, and their archives are empty.
 fn let_brokers_be_copied(world: &World) {
+    crate::discovery::change(world, "statefulset.prodmq", |set| {
+        let mount = json!({"name": "data", "mountPath": "/var/lib/rabbitmq"});
+        let broker =
+            json!({"name": "rabbitmq", "image": "rabbitmq:4.3.6", "volumeMounts": [mount]});
+        set["spec"]["template"]["spec"]["containers"] = json!([broker]);
+        set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}}]);
+    });
+
     for function in ["disconnect", "stop", "start"] {
         world.answer(&format!("kubectl * exec *mqctl_backup:{function}*"), &json!("ok"));
     }
-    world.answer("kubectl * exec *mqctl_cluster:evidence*", &json!({"stopped": true}));
+    world.answer("kubectl * exec * sh -s mqctl_cluster:evidence*", &json!({"stopped": true}));
     world.respond("kubectl * exec * tar -C *", 0, &"\0".repeat(1024), "");
 }
 

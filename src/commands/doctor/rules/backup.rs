@@ -89,7 +89,10 @@ fn recent_loss(snapshot: &Snapshot) -> Option<DataLoss> {
 }
 
 fn advises_import(finding: &Finding) -> bool {
-    let is_import = |step: &FixStep| matches!(step, FixStep::Command(it) if it.of_mqctl() == Some("definitions"));
+    let is_import = |step: &FixStep| match step {
+        FixStep::Command(command) => command.of_mqctl() == Some("definitions"),
+        FixStep::Profile(_) => false,
+    };
     matches!(finding.code, ErrorCode::VolumeReplaced | ErrorCode::DataLost)
         && finding.fix.steps().iter().any(is_import)
 }
