@@ -12,6 +12,16 @@ use crate::harness::outage::eval;
 use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World};
 
+/// The broker forgets the limit when it starts again, so a process outside it keeps setting it.
+const KEEP_ALARM: &str = r#"
+    register(keep_alarm, spawn(fun Loop() ->
+        catch rabbit_disk_monitor:set_disk_free_limit("900TB"),
+        timer:sleep(500),
+        Loop()
+    end))."#;
+const END_ALARM: &str =
+    r#"exit(whereis(keep_alarm), kill), rabbit_disk_monitor:set_disk_free_limit("50MB")."#;
+
 fn create(world: &World) -> String {
     let report = super::mqctl(world, &CREATE, &["--keep=1", "-o", "json"]).expect(0).json();
     report["backup"]["id"].as_str().expect("an ID").to_owned()
@@ -64,22 +74,13 @@ pub(super) fn disk_alarm(release: &mut Release) {
     let Release { world, ledger, .. } = &*release;
     ledger.write_through("mq-0");
 
-    // Unlike `set_disk_free_limit` alone, this outlasts the stop of the broker.
-    let set_limit = |limit: &str| {
-        let lasting = format!("application:set_env(rabbit, disk_free_limit, {limit})");
-        eval(
-            world,
-            "mq-0",
-            &format!("{lasting}, rabbit_disk_monitor:set_disk_free_limit({limit})."),
-        );
-    };
-    set_limit("900000000000000");
+    eval(world, "mq-0", KEEP_ALARM);
 
     let created = world.mqctl(&CREATE).expect(0);
     created.assert_stderr(&["warning: the backup is complete, but", "disk"]);
     assert_eq!(count_backups(world), 1);
 
-    set_limit("50000000");
+    eval(world, "mq-0", END_ALARM);
     let report = world.mqctl(&DOCTOR).json();
     assert!(problems(&report).iter().all(|finding| finding["code"] != "BACKUP"), "{report:#}");
     let history = world.mqctl(&["history", NAME]).expect(0).stdout;
