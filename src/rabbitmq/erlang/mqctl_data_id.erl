@@ -26,6 +26,8 @@ write(#{<<"id">> := Id}) ->
     end.
 
 
-%% The migration to Khepri deletes unknown files at the top of the data folder, but leaves the message stores alone.
+%% The migration to Khepri deletes unknown files at the top of the data folder, but leaves the message stores alone. With
+%% Khepri, so does `rabbitmqctl reset`. But that gives the cluster a new ID, and so leads to another file.
 path() ->
-    filename:join([mqctl_versions:data_folder(), "msg_stores", "mqctl-data-id"]).
+    Cluster = erlang:phash2(rabbit_runtime_parameters:value_global(internal_cluster_id)),
+    filename:join([mqctl_versions:data_folder(), "msg_stores", "mqctl-data-id-" ++ integer_to_list(Cluster)]).

@@ -50,7 +50,7 @@ pub(crate) fn tests() -> Vec<Test> {
         builtin(KHEPRI, 1).test("streams advertise the full name", advertised_host).long(),
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
         test("a lost volume", builtin(KHEPRI, 1), bad_days::lost_volume).long(),
-        test("a wiped volume", builtin(MNESIA, 1), bad_days::wiped_volume).long(),
+        test("a wiped volume", builtin(KHEPRI, 1), bad_days::wiped_volume).long(),
         test("a disk alarm", builtin(KHEPRI, 1), bad_days::disk_alarm).long(),
         test("a degraded queue", builtin(KHEPRI, 3), bad_days::queue_short_of_a_member).long(),
         test("the Secret of a schedule", builtin(KHEPRI, 1), bad_days::secret_of_schedule).long(),
