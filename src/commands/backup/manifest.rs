@@ -16,6 +16,7 @@ use crate::kube::target::Target;
 use crate::rabbitmq::broker::Function;
 use crate::release::journal::recovery::is_broker_name;
 use crate::release::live::MAX_BROKERS;
+use crate::release::state::lineage::Lineage;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, is_dns_label, is_dns_name, is_name_char, parse_thousandths};
 use crate::text::printable::is_harmless;
@@ -57,6 +58,8 @@ pub struct Manifest {
     pub(super) rehearsal_of: Option<String>,
     pub(super) username: String,
     pub(super) password_fingerprint: Option<String>,
+    #[serde(default)]
+    pub(super) lineage: Lineage,
     /// By ordinal, which is from the newest copy to the oldest. It is never empty.
     pub(super) copies: Vec<BrokerCopy>,
     pub(super) queues: Vec<CountedQueue>,
@@ -177,6 +180,7 @@ impl Manifest {
             ("image", is_word(&self.image, "/:@")),
             ("pullSecrets", self.pull_secrets.iter().all(|name| is_dns_name(name))),
             ("rehearsalOf", self.rehearsal_of.as_deref().is_none_or(is_dns_label)),
+            ("lineage", self.lineage.is_valid()),
             ("user", self.user != Some(0)),
             ("mount", is_plain_path(&self.mount) && !is_scratch_folder),
             ("username", self.username.chars().all(is_harmless)),

@@ -52,7 +52,9 @@ pub struct Journal {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaced: Option<ReplacedRelease>,
     pub timed_out_strategy: Option<TimedOutStrategy>,
+    /// The last backup that was made or restored.
     pub last_backup: Option<BackupNote>,
+    /// Set when a backup starts, and cleared once it is complete.
     pub failed_backup: Option<Timestamp>,
 
     /// The oldest entry comes first.
@@ -115,6 +117,7 @@ impl Journal {
             ("sizeBeforeShutdown", self.size_before_shutdown.is_none_or(is_size)),
             ("replacedSecrets", self.replaced_secrets.iter().all(|name| is_dns_name(name))),
             ("stop", self.stop.as_ref().is_none_or(|stop| is_size(stop.replicas))),
+            ("lastBackup", self.last_backup.as_ref().is_none_or(|note| note.lineage.is_valid())),
             ("migration", self.migration.as_ref().is_none_or(Migration::is_valid)),
             ("replaced", self.replaced.as_ref().is_none_or(ReplacedRelease::is_valid)),
         ];

@@ -79,6 +79,9 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let id = args.backup.as_deref().or(found.journal.restore().map(|it| it.backup.id.as_str()));
     let repository = args.place.open(context, release)?;
     let backup = &Arc::new(repository.select(&release.target, id)?);
+    if id.is_none() {
+        checks::require_no_recent_loss(context, release, backup, &args.place.flag())?;
+    }
 
     let dependencies = Dependencies::resolve(context, release, &found, backup, args.start_links)?;
     let release = &dependencies.release;
