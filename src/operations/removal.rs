@@ -15,7 +15,7 @@ use crate::kube::objects::Kind;
 use crate::profile::Release;
 use crate::release::journal::Journal;
 use crate::release::live::Live;
-use crate::release::state::VolumeClaim;
+use crate::release::state::{BrokerSet, VolumeClaim};
 use crate::system::units::count;
 
 /// Adds `helm uninstall` for a release whose volumes must stay.
@@ -78,7 +78,7 @@ pub(crate) fn replace(live: &Live, kept: &Kept) -> Vec<Step> {
     let Release { target, names, .. } = live.release();
 
     // Brokers that have stopped in order start again without a recovery.
-    let is_ready = live.stateful_set.as_ref().is_some_and(|set| set.all_ready());
+    let is_ready = live.stateful_set.as_ref().is_some_and(BrokerSet::all_ready);
     let mut steps = match shutdown::shut_down(live, &Shutdown::Uninstall) {
         Ok(steps) if is_ready && !kept.volumes.is_empty() => steps,
         _ => Vec::from_iter(delete_brokers(live)),

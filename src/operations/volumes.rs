@@ -43,7 +43,7 @@ pub(crate) fn fetch_old_claims(context: &Context, target: &Target) -> Result<Vec
     Ok(objects::read_all(&reply)?)
 }
 
-/// A dry run that fails unless the user may rename the claims of these PersistentVolumes. That
+/// A dry run that fails unless the user may rename the claims of these `PersistentVolumes`. That
 /// permission is cluster-wide, so the usual check doesn't cover it.
 pub(crate) fn check_permission(target: &Target, volumes: &[&str]) -> Op {
     let args = [&["patch", "persistentvolume", "--dry-run=server", "--patch={}"], volumes].concat();
@@ -55,7 +55,7 @@ pub(crate) fn check_permission(target: &Target, volumes: &[&str]) -> Op {
 pub(crate) struct BrokerVolume {
     /// The name of the claim that the broker's pod mounts.
     pub(crate) claim: String,
-    /// The name of the PersistentVolume. Unlike the claim's UID, it survives a rename.
+    /// The name of the `PersistentVolume`. Unlike the claim's UID, it survives a rename.
     pub(crate) volume: String,
 }
 

@@ -41,7 +41,7 @@ pub(super) fn not_ready(run: &Execution<'_>, last: Option<&Rollout>) -> anyhow::
     Failure::new(ErrorKind::TimedOut, message)
         .hint(next_command(plan, pods))
         .hint(events.comment(format!("events of {}", plan.names.stateful_set)))
-        .code(cause(pods.iter().map(|pod| &pod.state)))
+        .code(cause(pods))
         .into()
 }
 
@@ -102,8 +102,8 @@ fn next_command(plan: &Plan, pods: &[BrokerPod]) -> Text {
 }
 
 /// The error code for the most basic problem that keeps a pod from becoming ready.
-pub(super) fn cause<'a>(states: impl IntoIterator<Item = &'a PodState> + Clone) -> ErrorCode {
-    let any = |matches: fn(&PodState) -> bool| states.clone().into_iter().any(matches);
+fn cause(pods: &[BrokerPod]) -> ErrorCode {
+    let any = |matches: fn(&PodState) -> bool| pods.iter().any(|pod| matches(&pod.state));
     if any(|state| matches!(state, PodState::Unschedulable(_))) {
         ErrorCode::Unschedulable
     } else if any(|state| matches!(state, PodState::Rejected(_))) {

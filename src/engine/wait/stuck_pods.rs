@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 
-use super::not_ready::cause;
 use crate::engine::execution::Execution;
+use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::Event;
 use crate::kube::{kubectl, objects};
@@ -37,23 +37,28 @@ impl StuckPods {
             return Ok(());
         }
 
-        let (reason, advice) = match &obstacle {
-            PodState::Unschedulable(_) if awaits_node(run, pod)? => return Ok(()),
-            PodState::Unschedulable(message) => {
-                (format!("fits on no node: {message}"), "check its placement and resources")
-            }
-            PodState::ImagePullFailed(message) => {
-                (format!("can't pull an image: {message}"), "check `image`")
-            }
-            other => (format!("was not started: {other}"), "check `values`"),
-        };
-
-        let message = format!("pod `{}` {}", pod.name, one_line(&reason));
-        Err(Failure::new(ErrorKind::TimedOut, message)
-            .hint(format!("{advice} in the profile, and then run the same command again"))
-            .code(cause([&obstacle]))
-            .into())
+        if matches!(obstacle, PodState::Unschedulable(_)) && awaits_node(run, pod)? {
+            return Ok(());
+        }
+        Err(failure(&pod.name, &obstacle).into())
     }
+}
+
+fn failure(pod: &str, obstacle: &PodState) -> Failure {
+    let (code, reason, field) = match obstacle {
+        PodState::Unschedulable(message) => {
+            let reason = format!("fits on no node: {message}");
+            (ErrorCode::Unschedulable, reason, "the placement and the resources")
+        }
+        PodState::ImagePullFailed(message) => {
+            (ErrorCode::Img, format!("can't pull an image: {message}"), "`image`")
+        }
+        other => (ErrorCode::NotReady, format!("was not started: {other}"), "`values`"),
+    };
+
+    Failure::new(ErrorKind::TimedOut, format!("pod `{pod}` {}", one_line(&reason)))
+        .hint(format!("check {field} in the profile, and then run the same command again"))
+        .code(code)
 }
 
 fn awaits_node(run: &Execution<'_>, pod: &BrokerPod) -> Result<bool> {

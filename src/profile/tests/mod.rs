@@ -62,6 +62,8 @@ fn two_lines_are_a_valid_profile() {
     assert_eq!(
         profile,
         Profile {
+            rehearsal_of: None,
+            restored: RestoredObjects::default(),
             discovered: None,
             text: ProfileText::default(),
             name: "prodmq".to_owned(),

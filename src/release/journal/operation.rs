@@ -104,7 +104,7 @@ pub enum RestoreStage {
 pub struct ReplacedRelease {
     /// The backup that has replaced it.
     pub backup: BackupNote,
-    /// The names of its PersistentVolumes.
+    /// The names of its `PersistentVolumes`.
     pub volumes: Vec<String>,
     /// `None` unless Helm had deployed the release.
     pub revision: Option<u64>,

@@ -57,7 +57,7 @@ impl Volumes {
         })
     }
 
-    /// Finds the PersistentVolume with this name, whether it's in place or set aside.
+    /// Finds the `PersistentVolume` with this name, whether it's in place or set aside.
     pub(super) fn find(&self, volume: &str) -> Option<&BrokerVolume> {
         self.in_place.iter().chain(&self.set_aside).find(|it| it.volume == volume)
     }
