@@ -77,15 +77,22 @@ pub(crate) fn discard(live: &Live) -> Vec<Step> {
 pub(crate) fn replace(live: &Live, kept: &Kept) -> Vec<Step> {
     let Release { target, names, .. } = live.release();
 
+    // Kubernetes would release the volume of a deleted claim as soon as its pod is gone.
+    let (doomed, safe): (Vec<_>, Vec<_>) = kept.volumes.iter().cloned().partition(|volume| {
+        let claim = live.claims.iter().find(|claim| claim.metadata.name == volume.claim);
+        claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some())
+    });
+    let mut steps = Vec::from_iter(set_aside(live, &doomed));
+
     // Brokers that have stopped in order start again without a recovery.
     let is_ready = live.stateful_set.as_ref().is_some_and(BrokerSet::all_ready);
-    let mut steps = match shutdown::shut_down(live, &Shutdown::Uninstall) {
-        Ok(steps) if is_ready && !kept.volumes.is_empty() => steps,
-        _ => Vec::from_iter(delete_brokers(live)),
-    };
+    match shutdown::shut_down(live, &Shutdown::Uninstall) {
+        Ok(in_order) if is_ready && !kept.volumes.is_empty() => steps.extend(in_order),
+        _ => steps.extend(delete_brokers(live)),
+    }
 
     // This comes before Helm, because some charts would delete the claims.
-    steps.extend(set_aside(live, &kept.volumes));
+    steps.extend(set_aside(live, &safe));
     steps.extend(uninstall_keeping(live, kept));
 
     let mut others = live.claims.clone();

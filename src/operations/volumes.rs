@@ -104,6 +104,34 @@ impl Task for BringBack {
     }
 }
 
+/// Takes a volume that was about to be brought back out of the way again. Otherwise Kubernetes would
+/// bind it to the next claim with the broker's name.
+#[derive(Debug)]
+pub(crate) struct KeepAside(pub(crate) BrokerVolume);
+
+impl Task for KeepAside {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![reserve(target, &self.0.volume, "CLAIM", &Value::Null)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let target = &run.plan.target;
+        let Self(kept) = self;
+
+        let volume = fetch(run, "persistentvolume", &kept.volume)?.unwrap_or_default();
+        let holder = &volume["spec"]["claimRef"];
+        if holder["namespace"] != target.namespace.as_str() || holder["name"] != kept.claim.as_str()
+        {
+            return Ok(());
+        }
+
+        let name = kept.old_claim();
+        let claim = require_claim(run, &name, &kept.volume)?;
+        run.require(reserve(target, &kept.volume, &name, &claim["metadata"]["uid"]).command())?;
+        Ok(())
+    }
+}
+
 fn require_claim(run: &Execution<'_>, name: &str, volume: &str) -> Result<Value> {
     let claim = fetch(run, "persistentvolumeclaim", name)?;
     let claim = claim.filter(|claim| volume_of(claim) == volume);
@@ -120,7 +148,7 @@ pub(crate) fn final_metadata(claim: &VolumeClaim) -> String {
     json!({"labels": claim.metadata.labels, "annotations": annotations}).to_string()
 }
 
-/// Renames a broker's claim, which no pod may be using.
+/// Renames a broker's claim. No pod may be using it, unless the claim has been deleted.
 pub(crate) fn set_aside(run: &Execution<'_>, manifest: &Value) -> Result<()> {
     let claim: VolumeClaim = objects::read(manifest)?;
     let metadata = json!({
@@ -176,7 +204,12 @@ fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
     if !is_bound {
         return Err(timed_out(format!("claim `{name}` was not bound to volume `{volume}`")).into());
     }
-    run.require(delete(target, objects::name(former)).command()).map(drop)
+
+    // A claim that has been deleted already goes away with its pod.
+    if former["metadata"]["deletionTimestamp"].is_null() {
+        run.require(delete(target, objects::name(former)).command())?;
+    }
+    Ok(())
 }
 
 /// The operations that rename the claim `former`.

@@ -111,6 +111,13 @@ pub(super) fn find_losses(
             losses.push(DataLoss::new(&note, Cause::DeletedQueues, current.now));
         }
     }
+
+    // Restoring some other backup doesn't make the one from before a loss any less valuable.
+    if let Some(previous) = previous.filter(|it| journal.was_restored_since(it.manifest.began)) {
+        let restored = journal.last_backup.as_ref().map(|note| &note.id);
+        let known = previous.manifest.lineage.losses.iter();
+        losses.extend(known.filter(|loss| Some(&loss.backup.id) != restored).cloned());
+    }
     lineage::to_remember(losses, current.now)
 }
 

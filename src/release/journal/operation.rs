@@ -104,6 +104,8 @@ pub enum RestoreStage {
 pub struct ReplacedRelease {
     /// The backup that has replaced it.
     pub backup: BackupNote,
+    #[serde(default)]
+    pub since: Timestamp,
     /// The names of its `PersistentVolumes`.
     pub volumes: Vec<String>,
     /// `None` unless Helm had deployed the release.

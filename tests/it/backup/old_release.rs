@@ -98,3 +98,20 @@ fn another_change_ends_the_way_back() {
     let run = world.run(&["abandon", "prodmq", "--confirm", "prodmq"]).assert_exit(0);
     run.assert_unchanged();
 }
+
+#[test]
+fn a_second_attempt_keeps_the_way_back_to_the_original_volumes() {
+    let deleted_at_the_end = |since: &str| {
+        let world = with_bound_volumes();
+        let mut claim = objects::claim("data-prodmq-0-old-12345");
+        claim["spec"]["volumeName"] = "original".into();
+        world.object("persistentvolumeclaim.data-prodmq-0-old-12345", &claim);
+
+        let replaced = json!({"backup": backup_note(), "since": since, "volumes": ["original"]});
+        world.record("replaced", &replaced);
+        outline(&world, &RESTORE)
+    };
+
+    assert!(deleted_at_the_end("2100-01-01T00:00:00Z").contains("delete 4 old volumes"));
+    assert!(deleted_at_the_end("2020-01-01T00:00:00Z").contains("delete 3 old volumes"));
+}

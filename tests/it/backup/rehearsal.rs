@@ -141,3 +141,19 @@ fn an_existing_release_does_not_become_a_rehearsal() {
     let plan = rehearse(&with_sound_archives(), &[ID, "--dry-run"]).assert_exit(0).stdout;
     assert!(!plan.contains("rehearsal"), "{plan}");
 }
+
+#[test]
+fn the_leftovers_of_a_deleted_release_do_not_turn_the_isolation_off() {
+    let world = with_sound_archives();
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+
+    let refusal = rehearse(&world, &[ID]).assert_exit(78);
+    refusal.assert_unchanged();
+
+    let hint = refusal.stderr.lines().find_map(|line| line.strip_prefix("hint: mqctl ")).unwrap();
+    let purge: Vec<&str> = hint.split_whitespace().take_while(|word| *word != "#").collect();
+    world.run(&[&purge[..], &["--confirm", "prodmq"]].concat()).assert_exit(0);
+
+    let plan = rehearse(&world, &[ID, "--dry-run"]).assert_exit(0).stdout;
+    assert!(plan.contains("a rehearsal of the release in `rabbitmq`"), "{plan}");
+}

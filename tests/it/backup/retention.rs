@@ -218,6 +218,23 @@ fn restoring_the_good_backup_ends_its_protection() {
 }
 
 #[test]
+fn restoring_another_backup_leaves_the_good_one_protected() {
+    let world = copyable();
+    let good = back_up(&world);
+    let mut older = world.journal()["lastBackup"].clone();
+    older["id"] = super::ID.into();
+    lose_everything(&world);
+    create(&world);
+
+    set_data_id(&world, &PODS, &good);
+    world.record("lastBackup", &older);
+    add_to_history(&world, "backup restore", "succeeded");
+
+    create(&world);
+    assert!(ids(&world).contains(&good));
+}
+
+#[test]
 fn an_old_loss_is_no_longer_mentioned_but_its_backup_stays() {
     let world = copyable();
     let good = back_up(&world);

@@ -51,7 +51,10 @@ fn is_untouched(live: &Live, old: &ReplacedRelease) -> bool {
     let deployed = live.release.get().filter(|release| release.deployed());
     let revision = deployed.and_then(|release| release.revision.parse().ok());
     let is_whole = live.stateful_set.as_ref().is_some_and(|set| set.replicas == live.size());
-    let is_in_place = |volume: &String| live.claims.iter().any(|it| it.spec.volume_name == *volume);
+    let is_in_place = |volume: &String| {
+        let mut claims = live.claims.iter().filter(|it| it.metadata.deletion_timestamp.is_none());
+        claims.any(|claim| claim.spec.volume_name == *volume)
+    };
 
     revision.is_some()
         && revision == old.revision
@@ -111,6 +114,10 @@ fn bring_back(
     };
 
     let mut next_steps = vec![text!["The data from before the restore is back. Next: ", next]];
+    next_steps.push(text![
+        "If you changed the profile for the restore, change it back and run: ",
+        mqctl!["upgrade", profile.name]
+    ]);
     if !restored.is_empty() {
         let kept =
             "The restored volumes are kept, in case clients have used them. To delete them: ";

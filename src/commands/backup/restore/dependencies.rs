@@ -51,7 +51,7 @@ impl Dependencies {
         backup: &Backup,
         starts_links: bool,
     ) -> Result<Self> {
-        let release = rehearsal::adapt(original, state, backup);
+        let release = rehearsal::adapt(original, state, backup)?;
         let rendered = render_chart(&context.tools, &context.cache()?, &release, state)?;
         helm::read_template(&rendered)?;
         if release.profile.rehearsal_of.is_some() {

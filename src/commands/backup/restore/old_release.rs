@@ -25,9 +25,13 @@ use crate::release::observe::{StateQuery, require_readable};
 use crate::release::quota;
 use crate::release::state::{ClusterState, VolumeClaim};
 use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
 use crate::text::{Command, Text, mqctl, text};
 use crate::ui::output;
+
+/// In seconds. A release that has run on restored data for longer has data of its own to go back to.
+const SAME_INCIDENT: i64 = 24 * 3600;
 
 /// The volumes that exist before a restore, or before it's abandoned.
 pub(super) struct Volumes {
@@ -42,10 +46,11 @@ impl Volumes {
     /// The user may not set the volumes aside.
     pub(super) fn fetch(context: &Context, live: &Live) -> Result<Self> {
         let old_claims = volumes::fetch_old_claims(context, live.target())?;
-        let set_aside = old_claims.iter().filter(|claim| has_volume(claim));
+        let set_aside =
+            old_claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
 
-        let mut in_place: Vec<BrokerVolume> =
-            live.claims.iter().filter(|claim| has_volume(claim)).map(BrokerVolume::new).collect();
+        let mut in_place: Vec<BrokerVolume> = live.claims.iter().map(BrokerVolume::new).collect();
+        in_place.retain(|it| !it.volume.is_empty());
         if has_unused_volumes(live) {
             let replaced = live.journal.replaced.as_ref();
             in_place.retain(|it| replaced.is_some_and(|old| old.volumes.contains(&it.volume)));
@@ -61,10 +66,6 @@ impl Volumes {
     pub(super) fn find(&self, volume: &str) -> Option<&BrokerVolume> {
         self.in_place.iter().chain(&self.set_aside).find(|it| it.volume == volume)
     }
-}
-
-fn has_volume(claim: &VolumeClaim) -> bool {
-    !claim.spec.volume_name.is_empty() && claim.metadata.deletion_timestamp.is_none()
 }
 
 /// Whether an interrupted restore has created the volumes, and no broker has started on them.
@@ -152,6 +153,8 @@ pub(super) struct OldRelease {
     pub(super) kept: Kept,
     /// The claims that are deleted once the restore has succeeded.
     obsolete: Vec<String>,
+    /// The volumes of the old release that an earlier run has set aside.
+    pub(super) already_aside: Vec<BrokerVolume>,
 }
 
 impl OldRelease {
@@ -167,20 +170,29 @@ impl OldRelease {
     ) -> Result<Self> {
         let volumes = Volumes::fetch(context, live)?;
 
-        // After an interruption, the release to go back to is still the one from before it.
-        let earlier = live.journal.restore().and(live.journal.replaced.clone());
-        let record = earlier.or_else(|| describe(live, &volumes.in_place, backup));
+        // If the user is still trying backups, the release to go back to is the one from before the
+        // first attempt.
+        let now = Timestamp(context.now().as_second());
+        let is_another_attempt = |earlier: &ReplacedRelease| {
+            let is_intact = earlier.volumes.iter().all(|name| volumes.find(name).is_some());
+            live.journal.restore().is_some()
+                || (is_intact && now < earlier.since.plus(SAME_INCIDENT))
+        };
+        let earlier = live.journal.replaced.clone().filter(is_another_attempt);
+        let record = earlier.or_else(|| describe(live, &volumes.in_place, backup, now));
 
         let recorded = record.iter().flat_map(|record| &record.volumes);
-        let all = recorded.filter_map(|name| volumes.find(name)).chain(&volumes.in_place);
-        let mut obsolete: Vec<String> = all.map(BrokerVolume::old_claim).collect();
-        obsolete.sort();
-        obsolete.dedup();
+        let mut already_aside: Vec<_> =
+            recorded.filter_map(|name| volumes.find(name)).cloned().collect();
+        already_aside.retain(|volume| !volumes.in_place.contains(volume));
+
+        let all = already_aside.iter().chain(&volumes.in_place);
+        let obsolete = all.map(BrokerVolume::old_claim).collect();
 
         let helm_history = record.as_ref().is_some_and(|record| record.revision.is_some());
         let kept = Kept { volumes: volumes.in_place, helm_history };
         require_quota(context, release, live, &kept)?;
-        Ok(Self { record, kept, obsolete })
+        Ok(Self { record, kept, obsolete, already_aside })
     }
 
     /// For a restore whose new volumes are already filled.
@@ -193,7 +205,7 @@ impl OldRelease {
             claims.retain(|claim| record.volumes.contains(&claim.spec.volume_name));
             obsolete.extend(claims.into_iter().map(|claim| claim.metadata.name));
         }
-        Ok(Self { record, kept: Kept::default(), obsolete })
+        Ok(Self { record, kept: Kept::default(), obsolete, already_aside: Vec::new() })
     }
 
     /// This step has to follow the count of the messages.
@@ -210,7 +222,12 @@ impl OldRelease {
     }
 }
 
-fn describe(live: &Live, volumes: &[BrokerVolume], backup: &Backup) -> Option<ReplacedRelease> {
+fn describe(
+    live: &Live,
+    volumes: &[BrokerVolume],
+    backup: &Backup,
+    now: Timestamp,
+) -> Option<ReplacedRelease> {
     if volumes.is_empty() {
         return None;
     }
@@ -219,7 +236,8 @@ fn describe(live: &Live, volumes: &[BrokerVolume], backup: &Backup) -> Option<Re
     let deployed = live.release.get().filter(|release| release.deployed());
     let ready = live.stateful_set.as_ref().filter(|set| set.replicas > 0 && set.all_ready());
     Some(ReplacedRelease {
-        backup: backup.note(),
+        backup: backup.note().without_lineage(),
+        since: now,
         volumes: volumes.iter().map(|it| it.volume.clone()).collect(),
         revision: deployed.and_then(|release| release.revision.parse().ok()),
         ready_brokers: ready.map(|set| set.replicas),

@@ -28,6 +28,7 @@ use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
+use crate::operations::volumes::KeepAside;
 use crate::operations::{removal, shutdown, start};
 use crate::profile::Release;
 use crate::rabbitmq::broker::Function;
@@ -158,6 +159,9 @@ impl Restore<'_> {
             last = last.run(kubectl::remove_annotation(target, &names.secret, BOOTED_TAG));
         }
 
+        for volume in &old_release.already_aside {
+            last = last.action(KeepAside(volume.clone()));
+        }
         steps.push(last.action(self.record(note, RestoreStage::Filling)));
         steps
     }

@@ -10,18 +10,39 @@ use crate::profile::Release;
 use crate::release::state::ClusterState;
 use crate::system::units::named;
 use crate::system::yaml;
+use crate::text::mqctl;
 
 /// A new release outside the backup's namespace is a rehearsal. An existing one stays what it is:
 /// production must not lose its addresses because it gets the data of staging.
-pub(super) fn adapt(release: &Release, state: &ClusterState, backup: &Backup) -> Release {
+///
+/// # Errors
+/// The namespace has only the leftovers of a release, so the user could mean either.
+pub(super) fn adapt(
+    release: &Release,
+    state: &ClusterState,
+    backup: &Backup,
+) -> Result<Release, Failure> {
     let origin = backup.manifest.rehearsal_of.as_ref().unwrap_or(&backup.entry.namespace);
-    let is_new = !state.secret_annotations.exists && state.stateful_set.is_none();
-
-    if is_new && *origin != release.target.namespace {
-        release.as_rehearsal_of(origin)
-    } else {
-        state.adapt(release)
+    let secret = &state.secret_annotations;
+    let is_known = state.stateful_set.is_some()
+        || state.journal.restore().is_some()
+        || secret.rehearsal_of.is_some();
+    if is_known || *origin == release.target.namespace {
+        return Ok(state.adapt(release));
     }
+    if !secret.exists {
+        return Ok(release.as_rehearsal_of(origin));
+    }
+
+    let name = &release.profile.name;
+    let message = format!(
+        "the backup comes from namespace `{origin}`, and `{}` has the leftovers of a deleted \
+         release, so mqctl can't tell whether this is a rehearsal",
+        release.target.namespace
+    );
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(mqctl!["delete", name, "--purge"].comment("first, if it's a rehearsal"))
+        .hint(mqctl!["install", name].comment("first, if that release should get the data")))
 }
 
 /// `original` is the release as its profile describes it, and `rendered` is the output of

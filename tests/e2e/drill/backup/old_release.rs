@@ -78,18 +78,24 @@ pub(super) fn abandon_after_kills(release: &mut Release) {
     world.mqctl(&ABANDON).expect(0);
     assert_eq!(world.namespace.pods(), pods);
 
-    // A rename begins by reserving the volume, which takes it away from its claim.
-    kill_after(world, &RESTORE, "set aside");
-    let aside = world.namespace.list("pvc").pop().unwrap();
-    let reserved = json!({"spec": {"claimRef": {"name": world.claim(0), "uid": null}}});
-    world.namespace.patch(&format!("pv/{}", volumes[0]), &reserved);
-    assert_eq!(aside["spec"]["volumeName"], *volumes[0]);
+    // A rename begins by reserving the volume for a claim that doesn't exist yet. This is what an
+    // `abandon` leaves if it's killed right then.
+    let interrupt_rename = || {
+        let reserved = json!({"spec": {"claimRef": {"name": world.claim(0), "uid": null}}});
+        world.namespace.patch(&format!("pv/{}", volumes[0]), &reserved);
+    };
 
     // The restore and its reversal may both be interrupted, and may take turns.
+    kill_after(world, &RESTORE, "set aside");
+    interrupt_rename();
+    kill_after(world, &RESTORE, "helper pods created");
+    let new_claim = world.namespace.object("pvc", &world.claim(0));
+    assert_ne!(new_claim["spec"]["volumeName"], *volumes[0], "the old volume would be overwritten");
+
     kill_after(world, &ABANDON, "brought back");
     kill_after(world, &RESTORE, "volumes created");
-    kill_after(world, &RESTORE, "helper pods created");
-    kill_after(world, &ABANDON, "release uninstalled");
+    kill_after(world, &ABANDON, "1 volume (1Gi) deleted");
+    interrupt_rename();
     world.mqctl(&ABANDON).expect(0);
 
     assert_is_back(release, &volumes);
@@ -108,6 +114,10 @@ pub(super) fn abandon_after_missing_messages(release: &mut Release) {
     let mut queues = manifest["queues"].as_array_mut().unwrap().iter_mut();
     queues.find(|queue| queue["name"] == "quorum").unwrap()["messages"] = 1000.into();
     fs::write(&file, manifest.to_string()).unwrap();
+
+    // A restore also keeps the volume of a claim that someone has deleted while it's in use.
+    world.namespace.kubectl(&["delete", "pvc", &world.claim(0), "--wait=false"]);
+    world.mqctl(&["restart", NAME, "--yes"]).expect(78).assert_stderr(&["deleted claim"]);
 
     let restored = world.mqctl(&RESTORE).expect(3).assert_stderr(&["old volumes kept"]);
     world.mqctl(&["abandon", NAME, "--yes"]).expect(64);
