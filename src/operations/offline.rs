@@ -59,14 +59,15 @@ impl<'a> Offline<'a> {
         self.stop(step, &[pod.to_owned()])
     }
 
-    /// Adds the actions that take all brokers offline. `last_look` runs when the clients are gone.
-    pub(crate) fn take_all(&self, mut step: Step, last_look: Action) -> Step {
+    /// Adds the actions that take all brokers offline. `last_actions` run when the clients are gone.
+    pub(crate) fn take_all(&self, mut step: Step, last_actions: Vec<Action>) -> Step {
         let pods = &self.live.names().pods;
         for pod in pods {
             step =
                 step.run(Function::DisconnectClients.without_input().op(self.live.target(), pod));
         }
-        self.stop(step.action(last_look), pods)
+        step.actions.extend(last_actions);
+        self.stop(step, pods)
     }
 
     /// The first pod stops last, so that it has the newest metadata.

@@ -110,6 +110,10 @@ pub enum Function {
     StartBroker,
     #[strum(serialize = "mqctl_backup:await_leaders")]
     AwaitLeaders,
+    #[strum(serialize = "mqctl_holds:hold")]
+    HoldVhosts,
+    #[strum(serialize = "mqctl_holds:release")]
+    ReleaseVhosts,
 
     #[strum(serialize = "mqctl_members:place")]
     PlaceMembers,
@@ -191,6 +195,8 @@ impl Function {
             | Self::StopBroker
             | Self::StartBroker
             | Self::AwaitLeaders
+            | Self::HoldVhosts
+            | Self::ReleaseVhosts
             | Self::PlaceMembers
             | Self::LeaveCluster
             | Self::ForgetBroker

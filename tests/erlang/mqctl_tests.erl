@@ -196,3 +196,10 @@ a_change_stops_only_at_a_safe_point_test() ->
     Work = fun() -> timer:sleep(1000), Test ! reached_safe_point, call('mqctl_limits:safe_point', []) end,
     ?assertMatch({failed, <<"stopped to protect", _/binary>>}, limited(Work, #{kind => change, seconds => 0})),
     ?assertEqual(ok, receive reached_safe_point -> ok after 0 -> killed end).
+
+
+a_dead_letter_routing_key_matches_topic_patterns_test() ->
+    Words = fun(Text) -> binary:split(Text, <<".">>, [global]) end,
+    Matches = fun(Pattern) -> call('mqctl_dead_letters:matches_topic', [Words(Pattern), Words(<<"orders.eu.late">>)]) end,
+    [ ?assert(Matches(Pattern)) || Pattern <- [<<"#">>, <<"orders.*.late">>, <<"#.late">>, <<"orders.#.eu.late.#">>] ],
+    [ ?assertNot(Matches(Pattern)) || Pattern <- [<<"*">>, <<"orders.*">>, <<"#.eu">>, <<"orders.eu.late.*">>] ].

@@ -108,6 +108,8 @@ fn call_function(
         | "mqctl_cluster:shrink_quorum_queues"
         | "mqctl_cluster:write_to_khepri"
         | "mqctl_definitions:delete"
+        | "mqctl_holds:hold"
+        | "mqctl_holds:release"
         | "mqctl_members:forget"
         | "mqctl_members:join"
         | "mqctl_members:leave"

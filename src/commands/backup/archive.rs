@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use sha2::{Digest as _, Sha256};
 
+use super::delays::Holds;
 use super::manifest::BrokerCopy;
 use super::repository::Backup;
 use crate::chart::ResourceNames;
@@ -39,7 +40,8 @@ impl Mount {
 
     /// Prints the archive. Compressing it in the pod would take seven times as long.
     pub(super) fn pack(&self, target: &Target, copy: &BrokerCopy) -> CommandSpec {
-        let mut tar = vec!["tar", "-C", "/", "-cf", "-", &copy.folder[1..]];
+        // `.vhost` may be the marker of a held virtual host. RabbitMQ writes the file at each boot.
+        let mut tar = vec!["tar", "--exclude=.vhost", "-C", "/", "-cf", "-", &copy.folder[1..]];
         if !Path::new(&copy.flags_file).starts_with(&copy.folder) {
             tar.push(&copy.flags_file[1..]);
         }
@@ -160,9 +162,10 @@ impl Unpack {
         // Its peers ran when this broker stopped, so Mnesia would wait for their older tables.
         let force_load =
             (self.ordinal == 0 && !copy.khepri && !self.backup.manifest.is_cold).to_string();
+        let held = Holds::new(&self.backup.manifest).folders(self.ordinal).join(" ");
 
         let mut words = vec!["sh", "-c", include_str!("unpack.sh"), "unpack.sh"];
-        words.extend([&copy.sha256, &copy.folder, &force_load].map(String::as_str));
+        words.extend([&copy.sha256, &copy.folder, &force_load, &held].map(String::as_str));
         words.extend(copy.stale_folders.iter().map(String::as_str));
         self.mount.exec(target, &["--stdin"], &words)
     }

@@ -9,6 +9,9 @@ use anyhow::{Result, anyhow};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::balance::{self, Balance};
+use super::delays::{self, Holds};
+use super::manifest::Manifest;
 use super::repository::Backup;
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
@@ -20,6 +23,7 @@ use crate::rabbitmq::broker::{self, Function};
 use crate::rabbitmq::queues::{QueueName, QueueType};
 use crate::system::process::CommandSpec;
 use crate::system::units::{count, format_number, named};
+use crate::text::Text;
 use crate::ui::page::{Page, Table};
 
 /// The time that queues get to answer after a start, and to apply their logs.
@@ -27,41 +31,89 @@ const SETTLING: Duration = Duration::from_secs(30);
 /// The page lists this many queues. JSON has all.
 const MOST_ROWS: usize = 20;
 
-/// The answer of `mqctl_backup:count`. Its totals are those since the brokers have started.
+/// The longest usual time from a count until the broker has stopped.
+pub(super) const STOPPING_SECONDS: u64 = 30;
+
+/// The answer of `mqctl_backup:count`. Times are in milliseconds, by the clocks of the brokers, and
+/// totals are those since the brokers have started.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Census {
     pub(crate) queues: Vec<CountedQueue>,
-    pub(super) delivered_per_second: u64,
-    delivered: u64,
-    expired: u64,
+    pub(super) routes: BTreeMap<String, Route>,
+    pub(super) time: u64,
+    pub(super) uptime: u64,
+    pub(super) delivered: u64,
+    /// The messages that have expired in queues without a dead-letter exchange.
+    pub(super) discarded: u64,
     /// For each broker, the folders of its members of quorum queues.
     pub(super) member_folders: Vec<(String, Vec<String>)>,
 }
 
+/// Where a dead-letter exchange and a routing key lead.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
+pub(super) struct Route {
+    pub(super) vhost: String,
+    pub(super) targets: Vec<String>,
+    /// Each target gets every message. Otherwise the message decides, by its routing key or headers.
+    pub(super) is_certain: bool,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts from the broker")]
 pub(crate) struct CountedQueue {
     #[serde(flatten)]
     pub(super) id: QueueName,
     #[serde(rename = "type")]
     pub(crate) kind: QueueType,
-    #[serde(default, skip_serializing)]
+    #[serde(default)]
     pub(crate) members: Vec<String>,
     /// Changes if a quorum queue or a stream is deleted and declared again.
     #[serde(default, skip_serializing)]
     pub(super) identity: String,
+    /// Zero in the backups of earlier versions, which have none of the optional fields either.
+    #[serde(default)]
+    pub(super) counted_at: u64,
+
+    /// If dead letters were moving during the count, this is the lower reading.
     pub(super) messages: u64,
+    #[serde(default, skip_serializing)]
+    pub(super) most_messages: u64,
     pub(super) transient: u64,
     pub(super) unacked: u64,
+
     pub(super) consumers: u64,
-    /// The queue may end with its broker, with its consumers, or within an hour.
-    pub(super) is_temporary: bool,
-    /// A stream that deletes its oldest messages.
-    pub(super) has_retention: bool,
+    #[serde(default, skip_serializing)]
+    pub(super) delivered: u64,
+    #[serde(default, skip_serializing)]
+    pub(super) delivered_per_second: u64,
     /// The most that consumers can have finished between this count and the stop of the broker.
     #[serde(default)]
     pub(super) in_flight: u64,
+
+    /// The queue may end with its broker or with its consumers.
+    pub(super) is_temporary: bool,
+    /// RabbitMQ deletes the queue when it has been unused for this long.
+    pub(super) expires: Option<u64>,
+    /// Only for a quorum queue with `expires` and without consumers.
+    pub(super) last_use: Option<u64>,
+    pub(super) message_ttl: Option<u64>,
+    /// When the message at the head expires, by its own TTL or the queue's.
+    pub(super) first_expiry: Option<u64>,
+    /// The queue is at its length limit.
+    #[serde(default, skip_serializing)]
+    pub(super) is_full: bool,
+    /// A stream that deletes its oldest messages.
+    pub(super) has_retention: bool,
+    #[serde(default)]
+    pub(super) first_offset: u64,
+
+    /// The id of its dead-letter route.
+    pub(super) route: Option<String>,
+    #[serde(default)]
+    pub(super) is_at_most_once: bool,
 }
 
 impl CountedQueue {
@@ -72,6 +124,18 @@ impl CountedQueue {
     /// The messages that outlive a restart for certain.
     pub(super) fn lasting(&self) -> u64 {
         if self.is_temporary { 0 } else { self.messages.saturating_sub(self.transient) }
+    }
+
+    /// The higher reading.
+    pub(super) fn most(&self) -> u64 {
+        self.messages.max(self.most_messages)
+    }
+
+    /// Whether a message that was in the queue at the count, or came right after, can have expired
+    /// by this time.
+    pub(super) fn is_due_at(&self, time: u64) -> bool {
+        let by_ttl = self.message_ttl.map(|ttl| self.counted_at.saturating_add(ttl));
+        [self.first_expiry, by_ttl].into_iter().flatten().any(|expiry| expiry <= time)
     }
 }
 
@@ -103,94 +167,43 @@ impl Census {
     }
 }
 
-/// Where the messages of one queue are after a restore.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Balance {
-    #[serde(flatten)]
-    id: QueueName,
-    counted: u64,
-    /// `None` if the queue does not exist.
-    restored: Option<u64>,
-    transient: u64,
-    expired: u64,
-    consumed: u64,
-    missing: u64,
-    is_lost: bool,
-}
-
 /// The balance of each queue of a backup, the losses first.
 #[derive(Default)]
 pub(super) struct Comparison(Vec<Balance>);
 
 impl Comparison {
-    /// RabbitMQ counts expired and delivered messages only for whole brokers. These totals explain
-    /// as much of a difference as they cover.
-    fn new(saved: &[CountedQueue], now: &Census) -> Self {
-        let present = now.by_name();
-        let mut all_expired = now.expired;
-        let mut all_delivered = now.delivered;
-
-        let mut balances = Vec::new();
-        for queue in saved {
-            let restored = present.get(&queue.id).map(|queue| queue.messages);
-            let mut gone = queue.messages.saturating_sub(restored.unwrap_or(0));
-
-            let transient = settle(&mut gone, &mut (queue.messages - queue.lasting()));
-            let mut consumed = settle(&mut gone, &mut queue.in_flight.clone());
-            // A stream always keeps its newest segment.
-            let is_trimmed = queue.has_retention && restored > Some(0);
-            let mut expired = if is_trimmed { std::mem::take(&mut gone) } else { 0 };
-            if queue.kind != QueueType::Stream {
-                expired = settle(&mut gone, &mut all_expired);
-                if present.get(&queue.id).is_some_and(|queue| queue.consumers > 0) {
-                    consumed += settle(&mut gone, &mut all_delivered);
-                }
-            }
-
-            balances.push(Balance {
-                id: queue.id.clone(),
-                counted: queue.messages,
-                is_lost: gone > 0 || (restored.is_none() && !queue.is_temporary),
-                missing: gone,
-                restored,
-                transient,
-                expired,
-                consumed,
-            });
-        }
-
+    fn new(manifest: &Manifest, now: &Census) -> Self {
+        let mut balances = balance::draw_up(manifest, now);
         balances.sort_by_key(|balance| Reverse((balance.is_lost, balance.counted)));
         Self(balances)
     }
 
     fn page(&self) -> Page {
-        let headings =
-            ["queue", "at backup", "restored", "transient", "expired", "consumed", "missing"];
+        let headings = [
+            "queue",
+            "at backup",
+            "restored",
+            "transient",
+            "expired",
+            "consumed",
+            "dead-lettered",
+            "missing",
+        ];
         let mut rows = vec![headings.map(str::to_owned).to_vec()];
         for balance in self.0.iter().take(MOST_ROWS) {
-            let Balance { id, counted, restored, transient, expired, consumed, missing, .. } =
-                balance;
-            let mut row = vec![id.to_string(), format_number(counted)];
-            row.push(restored.map_or("no queue".to_owned(), format_number));
-            row.extend([transient, expired, consumed, missing].map(format_number));
+            let Balance { transient, expired, consumed, dead_lettered, missing, .. } = balance;
+            let mut row = vec![balance.id.to_string(), format_number(balance.counted)];
+            row.push(balance.restored.map_or("no queue".to_owned(), format_number));
+            row.extend([transient, expired, consumed, dead_lettered, missing].map(format_number));
             rows.push(row);
         }
 
-        let mut page = Page::from(Table::new(rows).align_right(1..7).indent(2).gap(2));
+        let mut page = Page::from(Table::new(rows).align_right(1..8).indent(2).gap(2));
         if self.0.len() > MOST_ROWS {
             page.line(format!("  {} more; -o json has all", self.0.len() - MOST_ROWS));
         }
         page
     }
-}
-
-/// Takes as much from both numbers as the smaller one has, and returns that.
-fn settle(gone: &mut u64, explanation: &mut u64) -> u64 {
-    let explained = (*gone).min(*explanation);
-    *gone -= explained;
-    *explanation -= explained;
-    explained
 }
 
 impl Finding for Comparison {
@@ -209,7 +222,7 @@ impl Finding for Comparison {
             return Vec::new();
         }
         vec![format!(
-            "{} with less than the backup counted: {}",
+            "messages that the backup counted are missing from {}: {}",
             count(names.len(), "queue"),
             named(&names)
         )]
@@ -224,25 +237,28 @@ impl Finding for Comparison {
 struct CompareCounts(Arc<Backup>);
 
 pub(super) fn compare(backup: &Arc<Backup>) -> Step {
-    Step::reads("count the messages", "of each queue, and compare them with the backup")
-        .action(CompareCounts(Arc::clone(backup)))
-        .done("messages counted")
+    let warnings = delays::warnings(&backup.manifest).into_iter().map(Text::from).collect();
+    let step = Step::reads("count the messages", "of each queue, and compare them with the backup");
+    Step { warnings, ..step }.action(CompareCounts(Arc::clone(backup))).done("messages counted")
 }
 
 impl Task for CompareCounts {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        Vec::new()
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        Holds::new(&self.0.manifest).admit_clients(target)
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let manifest = &self.0.manifest;
         let mut comparison = Comparison::default();
-        wait::poll(run, SETTLING.min(run.plan.timeout), || {
-            comparison =
-                Comparison::new(&manifest.queues, &Census::fetch(run, &manifest.newest().pod)?);
+        let counted = wait::poll(run, SETTLING.min(run.plan.timeout), || {
+            comparison = Comparison::new(manifest, &Census::fetch(run, &manifest.newest().pod)?);
             Ok(Some(!comparison.has_losses()))
-        })?;
+        });
 
+        for op in Holds::new(manifest).admit_clients(&run.plan.target) {
+            run.require(op.command())?;
+        }
+        counted?;
         run.report.set(comparison);
         Ok(())
     }

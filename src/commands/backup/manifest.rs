@@ -10,10 +10,11 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::counts::CountedQueue;
+use super::counts::{CountedQueue, Route};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::queues::QueueType;
 use crate::release::journal::recovery::is_broker_name;
 use crate::release::live::MAX_BROKERS;
 use crate::system::timestamp::Timestamp;
@@ -54,6 +55,9 @@ pub struct Manifest {
     /// By ordinal, which is from the newest copy to the oldest. It is never empty.
     pub(super) copies: Vec<BrokerCopy>,
     pub(super) queues: Vec<CountedQueue>,
+    /// The dead-letter routes of the queues, by id.
+    #[serde(default)]
+    pub(super) routes: BTreeMap<String, Route>,
 }
 
 /// The answer of `mqctl_backup:describe`, and what the copy adds to it.
@@ -73,6 +77,8 @@ pub(super) struct BrokerCopy {
     #[serde(skip_serializing)]
     pub(super) disk_limit: u64,
     pub(super) links: Vec<Link>,
+    /// The folder of each virtual host that may be held back while the broker boots.
+    pub(super) vhost_folders: BTreeMap<String, String>,
     /// Of the files, and after the copy of the archive.
     pub(super) bytes: u64,
     pub(super) sha256: String,
@@ -120,6 +126,7 @@ impl BrokerCopy {
                 is_on_volume(&self.flags_file) && self.flags_file.ends_with("feature_flags"),
             ),
             ("staleFolders", self.stale_folders.iter().all(is_in_folder)),
+            ("vhostFolders", self.vhost_folders.values().all(|name| is_word(name, ""))),
             ("bytes", self.bytes < LARGEST_NUMBER),
             ("sha256", self.sha256.chars().all(|c| c.is_ascii_hexdigit())),
         ])
@@ -201,6 +208,16 @@ impl Manifest {
 
     pub(super) fn bytes(&self) -> u64 {
         self.copies.iter().map(|copy| copy.bytes).sum()
+    }
+
+    /// The ordinal of the copy whose moment this queue has after the restore of a rolling backup.
+    /// That is its newest copy, except that any majority of a stream's members may choose its writer.
+    pub(super) fn deciding_copy(&self, queue: &CountedQueue) -> Option<usize> {
+        let is_member = |copy: &BrokerCopy| queue.members.contains(&copy.node);
+        match queue.kind {
+            QueueType::Stream => self.copies.iter().rposition(is_member),
+            QueueType::Classic | QueueType::Quorum => self.copies.iter().position(is_member),
+        }
     }
 
     /// Without the transient ones.

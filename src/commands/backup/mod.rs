@@ -20,8 +20,10 @@ use crate::text::Text;
 use repository::Repository;
 
 mod archive;
+mod balance;
 pub(crate) mod counts;
 pub(crate) mod create;
+mod delays;
 mod list;
 pub mod manifest;
 pub(crate) mod move_volumes;

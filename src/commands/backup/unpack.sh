@@ -1,9 +1,9 @@
 # shellcheck shell=sh
-# unpack.sh SHA256 FOLDER FORCE_LOAD [STALE_FOLDER...]
+# unpack.sh SHA256 FOLDER FORCE_LOAD HELD_VHOSTS [STALE_FOLDER...]
 # Replaces the data of a broker with the archive on standard input, whose paths start at the root.
 set -eu
-expected=$1 folder=$2 force_load=$3
-shift 3
+expected=$1 folder=$2 force_load=$3 held_vhosts=$4
+shift 4
 
 mkdir -p "$folder"
 find "$folder" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf {} +
@@ -17,4 +17,11 @@ fi
 
 rm -rf "$@"
 if [ "$force_load" = true ]; then touch "$folder/force_load"; fi
+
+# With this marker, a virtual host doesn't start until mqctl releases it: see mqctl_holds.erl.
+for vhost in $held_vhosts; do
+  marker=$folder/msg_stores/vhosts/$vhost/.vhost
+  rm -rf "$marker"
+  mkdir -p "$marker"
+done
 sync -f "$folder"

@@ -38,6 +38,13 @@ impl Volumes<'_> {
         !probe.is_null() && !probe.to_string().contains("beam.smp")
     }
 
+    /// Whether a pod would never become ready while one of its virtual hosts is held back.
+    pub(super) fn probes_check_vhosts(&self) -> bool {
+        let broker = container(self.set, &self.release.names.container);
+        let probes = format!("{} {}", broker["startupProbe"], broker["readinessProbe"]);
+        probes.contains("virtual") || probes.contains("aliveness")
+    }
+
     pub(super) fn pod_fate(&self) -> PodFate {
         if self.needs_helper_pods() { PodFate::Deleted } else { PodFate::Stays }
     }

@@ -19,6 +19,7 @@ describe(_Input) ->
       flagsFile => path(rabbit_feature_flags:enabled_feature_flags_list_file()),
       otherFolders => [ path(Path) || Path <- Others, not lists:prefix(filename:split(Folder), filename:split(Path)) ],
       bytes => mqctl_files:folder_size(Folder),
+      vhostFolders => mqctl_holds:folders(),
       diskLimit => rabbit_disk_monitor:get_disk_free_limit(),
       links => [ #{plugin => Plugin, name => mqctl_text:from_bytes(proplists:get_value(name, Parameter))}
                  || {Component, Plugin} <- [{<<"shovel">>, shovel}, {<<"federation-upstream">>, federation}],
@@ -30,31 +31,82 @@ path(Path) ->
     unicode:characters_to_binary(filename:absname(Path)).
 
 
-%% The messages of all queues of the cluster. Fails if a queue does not answer.
+%% The messages of all queues of the cluster, and what can explain a later difference. Fails if a queue does not answer.
 -spec count(map()) -> map().
 count(_Input) ->
-    Brokers = mqctl_versions:running_members(),
-    Delivered = total(messages_delivered_total, Brokers),
+    Earlier = deliveries(mqctl_activity:sample(#{})),
     timer:sleep(500),
-    PerSecond = 2 * (total(messages_delivered_total, Brokers) - Delivered),
+    Later = deliveries(mqctl_activity:sample(#{})),
 
-    Queues = lists:append([ count_if_present(Queue) || Queue <- mqctl_queues:shared() ]),
+    Queues = [ {Queue, mqctl_queues:settings(Queue)} || Queue <- mqctl_queues:shared() ],
+    Routes = routes(Queues),
+    Rows = count_queues(Queues, Routes),
+
+    %% This comes last, so that it includes everything that has affected the counts.
+    Samples = mqctl_activity:sample(#{}),
+    Delivered = deliveries(Samples),
     #{
-      queues => Queues,
-      deliveredPerSecond => max(PerSecond, 0),
-      delivered => total(messages_delivered_total, Brokers),
-      expired => total(messages_dead_lettered_expired_total, Brokers),
-      memberFolders => [ [Broker, member_folders(Broker)] || Broker <- Brokers ]
+      queues => [ Row#{delivered => maps:get(Id, Delivered, 0), deliveredPerSecond => 2 * max(maps:get(Id, Later, 0) - maps:get(Id, Earlier, 0), 0)}
+                  || #{vhost := Vhost, name := Name} = Row <- Rows, Id <- [{Vhost, Name}] ],
+      routes => Routes,
+      time => os:system_time(millisecond),
+      uptime => element(1, erlang:statistics(wall_clock)),
+      delivered => lists:sum([ Count || #{delivered := Count} <- Samples ]),
+      discarded => lists:sum([ Count || #{expired := Groups} <- Samples, #{deadLettered := false, count := Count} <- Groups ]),
+      memberFolders => [ [Broker, member_folders(Broker)] || Broker <- mqctl_versions:running_members() ]
      }.
 
 
-total(Counter, Brokers) ->
-    lists:sum([ Value || Broker <- Brokers, #{Counter := Value} <- maps:values(erpc:call(Broker, rabbit_global_counters, overview, [], 5000)) ]).
+deliveries(Samples) ->
+    Rows = [ Row || #{deliveries := #{vhosts := Vhosts, names := Names, counts := Counts}} <- Samples, Row <- lists:zip3(Vhosts, Names, Counts) ],
+    lists:foldl(fun({Vhost, Name, Count}, Sums) -> Sums#{{Vhost, Name} => Count + maps:get({Vhost, Name}, Sums, 0)} end, #{}, Rows).
 
 
-count_if_present(Queue) ->
+%% Many queues share a route, so each has an id. A target that ends with its broker can't show what it has received.
+routes(Queues) ->
+    Lasting = maps:from_list([ {amqqueue:get_name(Queue), true} || {Queue, _} <- Queues, not is_temporary(Queue) ]),
+    Starts = lists:usort([ Start || {Queue, Settings} <- Queues, Start <- route_start(Queue, Settings) ]),
+
+    Describe = fun({Vhost, Exchange, Key}) ->
+                       {Certainty, Names} = mqctl_dead_letters:route(Vhost, Exchange, Key),
+                       Targets = [ Name || Name <- Names, is_map_key({resource, Vhost, queue, Name}, Lasting) ],
+                       #{vhost => mqctl_text:from_bytes(Vhost), targets => mqctl_text:all_from_bytes(Targets), isCertain => Certainty =:= certain}
+               end,
+    maps:from_list([ {route_id(Start), Describe(Start)} || Start <- Starts ]).
+
+
+route_start(Queue, #{<<"dead-letter-exchange">> := Exchange} = Settings) when is_binary(Exchange) ->
+    Key =
+        case Settings of
+            #{<<"dead-letter-routing-key">> := Text} when is_binary(Text) -> mqctl_text:to_bytes(Text);
+            _ -> undefined
+        end,
+    [ {amqqueue:get_vhost(Queue), mqctl_text:to_bytes(Exchange), Key} || mqctl_queues:type(Queue) =/= stream ];
+route_start(_Queue, _Settings) ->
+    [].
+
+
+route_id(Start) ->
+    base64:encode(erlang:md5(io_lib:write(Start))).
+
+
+%% A dead letter that moves between two readings could be counted twice, or not at all. So the queues on a route are read twice:
+%% `messages` is the lower reading, which a backup can promise, and `mostMessages` the higher one, which a restore has at least.
+count_queues(Queues, Routes) ->
+    Targets = maps:from_list([ {[Vhost, Name], true} || #{vhost := Vhost, targets := Names} <- maps:values(Routes), Name <- Names ]),
+    IsOnRoute = fun({Queue, Settings}) -> route_start(Queue, Settings) =/= [] orelse is_map_key(mqctl_queues:names(Queue), Targets) end,
+    {OnRoute, Others} = lists:partition(IsOnRoute, Queues),
+
+    Count = fun(Selected) -> [ {Queue, Row} || {Queue, Settings} <- Selected, Row <- if_present(Queue, fun() -> count_queue(Queue, Settings) end) ] end,
+    Once = [ Row || {_, Row} <- Count(Others) ],
+    First = Count(OnRoute),
+    timer:sleep(50),
+    Once ++ [ Both || {Queue, Row} <- First, Both <- if_present(Queue, fun() -> recount(Queue, Row) end) ].
+
+
+if_present(Queue, Count) ->
     try
-        [count_queue(Queue)]
+        [Count()]
     catch
         _:_ ->
             IsDeleted = not lists:keymember(amqqueue:get_name(Queue), 2, mqctl_queues:all()),
@@ -63,28 +115,64 @@ count_if_present(Queue) ->
     end.
 
 
-count_queue(Queue) ->
+count_queue(Queue, Settings) ->
     [Vhost, Name] = mqctl_queues:names(Queue),
     Type = mqctl_queues:type(Queue),
     #{ready := Ready, unacked := Unacked, consumers := Consumers} = mqctl_queues:counts(Queue),
-    Settings = mqctl_queues:settings(Queue),
-
-    IsTemporary = amqqueue:is_auto_delete(Queue) orelse not amqqueue:is_durable(Queue) orelse maps:get(<<"expires">>, Settings, infinity) < 3600000,
-    {Messages, Persistent} = messages(Type, Queue, Ready + Unacked),
     Members = members(Type, Queue),
-    #{
-      vhost => Vhost,
-      name => Name,
-      type => Type,
-      members => Members,
-      identity => identity(Type, Queue, hd(Members)),
-      messages => Messages,
-      transient => Messages - Persistent,
-      unacked => Unacked,
-      consumers => Consumers,
-      isTemporary => IsTemporary,
-      hasRetention => Type =:= stream andalso maps:with([<<"max-age">>, <<"max-length-bytes">>], Settings) =/= #{}
-     }.
+
+    Facts = #{
+              vhost => Vhost,
+              name => Name,
+              type => Type,
+              members => Members,
+              identity => identity(Type, Queue, hd(Members)),
+              unacked => Unacked,
+              consumers => Consumers,
+              isTemporary => is_temporary(Queue),
+              hasRetention => Type =:= stream andalso maps:with([<<"max-age">>, <<"max-length-bytes">>], Settings) =/= #{},
+              isFull => Type =/= stream andalso is_full(Queue, Settings),
+              route => hd([ route_id(Start) || Start <- route_start(Queue, Settings) ] ++ [null]),
+              isAtMostOnce => mqctl_dead_letters:is_at_most_once(Queue, Settings),
+              countedAt => os:system_time(millisecond),
+              messageTtl => duration(Type, <<"message-ttl">>, Settings),
+              firstExpiry => hd([ mqctl_expiry:first_message(Queue) || Ready > 0 ] ++ [null]),
+              expires => duration(Type, <<"expires">>, Settings),
+              lastUse => hd([ mqctl_expiry:last_use(Queue) || is_map_key(<<"expires">>, Settings), Consumers =:= 0 ] ++ [null])
+             },
+    maps:merge(Facts, messages(Type, Queue)).
+
+
+recount(Queue, #{type := Type} = Row) ->
+    #{mostMessages := Most} = Again = messages(Type, Queue),
+    Persistent = fun(#{messages := Messages, transient := Transient}) -> Messages - Transient end,
+    Lower =
+        case Persistent(Again) < Persistent(Row) of
+            true -> maps:merge(Row, Again);
+            false -> Row
+        end,
+    Lower#{mostMessages := max(Most, map_get(mostMessages, Row))}.
+
+
+is_temporary(Queue) ->
+    amqqueue:is_auto_delete(Queue) orelse not amqqueue:is_durable(Queue).
+
+
+%% A policy can match a stream, which ignores these settings.
+duration(Type, Key, Settings) ->
+    case Settings of
+        #{Key := Milliseconds} when is_integer(Milliseconds), Milliseconds >= 0, Type =/= stream -> Milliseconds;
+        _ -> null
+    end.
+
+
+%% Whether the queue is at one of its length limits, or within two average messages of the one in bytes.
+is_full(Queue, Settings) when is_map_key(<<"max-length">>, Settings); is_map_key(<<"max-length-bytes">>, Settings) ->
+    #{length := Length, bytes := Bytes} = mqctl_messages:depth(Queue),
+    Length >= maps:get(<<"max-length">>, Settings, infinity) orelse
+    Bytes + 2 * (Bytes div max(Length, 1)) > maps:get(<<"max-length-bytes">>, Settings, infinity);
+is_full(_Queue, _Settings) ->
+    false.
 
 
 members(classic, Queue) -> [amqqueue:qnode(Queue)];
@@ -99,17 +187,18 @@ identity(stream, Queue, _Member) ->
     iolist_to_binary(map_get(name, amqqueue:get_type_state(Queue))).
 
 
-%% All messages, and the persistent ones.
-messages(classic, Queue, _Messages) ->
+messages(classic, Queue) ->
     [{_, Messages}, {_, Persistent}] = rabbit_amqqueue:info(Queue, [messages, messages_persistent]),
-    {Messages, min(Persistent, Messages)};
-messages(quorum, _Queue, Messages) ->
-    {Messages, Messages};
-messages(stream, Queue, _SomeSecondsAgo) ->
+    #{messages => Messages, mostMessages => Messages, transient => max(Messages - Persistent, 0)};
+messages(quorum, Queue) ->
+    %% A dead letter that awaits its confirm is still here, and may be in its target already.
+    {ok, {_, #{num_messages := Messages} = Overview}, _} = ra:local_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
+    #{messages => Messages - maps:get(num_discard_checked_out, Overview, 0), mostMessages => Messages, transient => 0};
+messages(stream, Queue) ->
     Counters = erpc:call(amqqueue:qnode(Queue), osiris_counters, overview, [], 5000),
     #{offset := Last, first_offset := First} = map_get({osiris_writer, amqqueue:get_name(Queue)}, Counters),
     Messages = max(Last + 1 - max(First, 0), 0),
-    {Messages, Messages}.
+    #{messages => Messages, mostMessages => Messages, transient => 0, firstOffset => max(First, 0)}.
 
 
 %% A member of a quorum queue has a folder with a name that is never used again.
@@ -152,8 +241,12 @@ start(#{<<"seconds">> := Seconds}) ->
 -spec await_leaders(map()) -> ok.
 await_leaders(#{<<"size">> := Size}) ->
     rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
-    #{brokers := Brokers, running := Running, queues := Impaired} = mqctl_queues:report(impaired, false),
+    #{brokers := Brokers, running := Running, queues := Listed} = mqctl_queues:report(impaired, false),
     length(Running) >= Size orelse mqctl_errors:fail("~b of ~b brokers run", [length(Running), Size]),
+
+    %% Only streams start without their virtual host.
+    Held = mqctl_text:all_from_bytes(mqctl_holds:held()),
+    Impaired = [ Queue || #{type := Type, vhost := Vhost} = Queue <- Listed, Type =:= stream orelse not lists:member(Vhost, Held) ],
 
     [ drop_stale_names(Broker, Impaired) || Broker <- Running ],
     [ replace_stale_member(lookup(Queue), Broker)

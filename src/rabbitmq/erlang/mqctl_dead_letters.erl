@@ -1,10 +1,10 @@
-%% The queues that can drop dead letters when a broker stops.
+%% Where dead letters go, and which queues can drop them when a broker stops.
 %%
 %% By default RabbitMQ dead-letters at most once: it removes a message from its queue without waiting for the target. While a
 %% broker stops or starts, the target may be down or have no leader, and the message is lost.
 -module(mqctl_dead_letters).
 
--export([at_risk/1, describe/2]).
+-export([at_risk/1, describe/2, is_at_most_once/2, route/3, matches_topic/2]).
 
 -type queue() :: tuple().
 
@@ -64,6 +64,7 @@ describe(Queue, Settings) ->
 
 
 %% Without `reject-publish`, a quorum queue ignores its strategy and only logs a warning.
+-spec is_at_most_once(queue(), map()) -> boolean().
 is_at_most_once(Queue, #{<<"dead-letter-exchange">> := _} = Settings) ->
     case mqctl_queues:type(Queue) of
         classic -> true;
@@ -91,3 +92,59 @@ policy(Queue) ->
 
 to_map(Pairs) ->
     maps:from_list(rabbit_data_coercion:to_proplist(Pairs)).
+
+
+%% The names of the queues that a dead-letter exchange leads to. If the route is certain, each of them gets every message. Otherwise
+%% that depends on the message, as it does when `Key` is `undefined` and each message keeps its own routing key.
+-spec route(binary(), binary(), binary() | undefined) -> {certain | uncertain, [binary()]}.
+route(Vhost, Exchange, Key) ->
+    {Certainty, Names, _Seen} = follow(rabbit_misc:r(Vhost, exchange, Exchange), Key, {certain, [], []}),
+    {Certainty, lists:usort(Names)}.
+
+
+follow({resource, _, queue, Name}, _Key, {Certainty, Names, Seen}) ->
+    {Certainty, [Name | Names], Seen};
+follow({resource, Vhost, exchange, <<>>}, undefined, {_, Names, Seen}) ->
+    {uncertain, [ Name || {resource, Home, _, Name} <- lists:map(fun amqqueue:get_name/1, mqctl_queues:shared()), Home =:= Vhost ] ++ Names, Seen};
+follow({resource, _, exchange, <<>>}, Key, {Certainty, Names, Seen}) ->
+    {Certainty, [Key | Names], Seen};
+follow(Name, Key, {Certainty, Names, Seen} = Found) ->
+    case not lists:member(Name, Seen) andalso rabbit_exchange:lookup(Name) of
+        {ok, Exchange} ->
+            {OfExchange, Matches} = destinations(element(3, Exchange), Name, Key),
+            Alternate = [ Other || OfExchange =:= uncertain orelse Matches =:= [], Other <- alternate(Name, Exchange) ],
+
+            Next =
+                case OfExchange of
+                    certain -> {Certainty, Names, [Name | Seen]};
+                    uncertain -> {uncertain, Names, [Name | Seen]}
+                end,
+            lists:foldl(fun(Destination, Sofar) -> follow(Destination, Key, Sofar) end, Next, Matches ++ Alternate);
+        _ ->
+            Found
+    end.
+
+
+destinations(direct, Exchange, Key) when is_binary(Key) ->
+    {certain, rabbit_router:match_routing_key(Exchange, [Key])};
+destinations(topic, Exchange, Key) when is_binary(Key) ->
+    Words = fun(Text) -> binary:split(Text, <<".">>, [global]) end,
+    {certain, [ To || {binding, _, Pattern, To, _} <- rabbit_binding:list_for_source(Exchange), matches_topic(Words(Pattern), Words(Key)) ]};
+destinations(fanout, Exchange, _Key) ->
+    {certain, [ To || {binding, _, _, To, _} <- rabbit_binding:list_for_source(Exchange) ]};
+destinations(_Type, Exchange, _Key) ->
+    {uncertain, [ To || {binding, _, _, To, _} <- rabbit_binding:list_for_source(Exchange) ]}.
+
+
+alternate({resource, Vhost, _, _}, Exchange) ->
+    Name = rabbit_policy:get_arg(<<"alternate-exchange">>, <<"alternate-exchange">>, Exchange),
+    [ rabbit_misc:r(Vhost, exchange, Name) || is_binary(Name) ].
+
+
+%% Keeps the set of all possible rests of the key, because backtracking would take forever on a pattern with many `#`.
+-spec matches_topic([binary()], [binary()]) -> boolean().
+matches_topic(Pattern, Words) ->
+    Step = fun(<<"#">>, Rests) -> lists:usort([ lists:nthtail(Count, Rest) || Rest <- Rests, Count <- lists:seq(0, length(Rest)) ]);
+              (Expected, Rests) -> [ Rest || [Word | Rest] <- Rests, Expected =:= Word orelse Expected =:= <<"*">> ]
+           end,
+    lists:member([], lists:foldl(Step, [Words], Pattern)).

@@ -60,7 +60,10 @@ attempt(Name, Repair) ->
 
 
 start_vhost(Vhost) ->
-    mqctl_files:make_accessible(rabbit_vhost:msg_store_dir_path(Vhost)),
+    Folder = rabbit_vhost:msg_store_dir_path(Vhost),
+    mqctl_files:make_accessible(Folder),
+    %% An abandoned restore can leave the marker of `mqctl_holds` behind.
+    file:del_dir(filename:join(Folder, ".vhost")),
     case rabbit_vhost_sup_sup:start_vhost(Vhost) of
         {ok, _} -> ok;
         {error, {already_started, _}} -> ok;

@@ -256,6 +256,10 @@ fn backup(caller: &Caller<'_>) {
     let census = caller.call(Function::CountMessages, json!({}));
     assert_eq!([0, 1, 2].map(|index| census["queues"][index]["messages"].clone()), [2, 5, 3]);
 
+    let holds = json!({"vhosts": [{"name": "/", "stages": []}], "brokers": [data["node"]]});
+    assert!(data["vhostFolders"]["/"].is_string(), "{data:#}");
+    caller.call(Function::HoldVhosts, holds.clone());
+
     caller.call(Function::StopBroker, json!({}));
     caller.assert_fails(Function::AwaitLeaders, json!({"size": 1}), "not running");
     let has_started = |_| {
@@ -263,6 +267,11 @@ fn backup(caller: &Caller<'_>) {
             && caller.try_call(Function::AwaitLeaders, json!({"size": 1})).is_ok()
     };
     assert!((0..30).any(has_started));
+
+    caller.assert_fails(Function::CountMessages, json!({}), "does not answer");
+    caller.call(Function::ReleaseVhosts, holds);
+    let census = caller.call(Function::CountMessages, json!({}));
+    assert_eq!([0, 1, 2].map(|index| census["queues"][index]["messages"].clone()), [2, 5, 3]);
 }
 
 fn definitions(caller: &Caller<'_>) {

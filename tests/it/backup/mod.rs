@@ -1,5 +1,7 @@
 //! The plans and the refusals of `backup`. The end-to-end tests copy and restore real data.
 
+mod delays;
+
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 

@@ -145,15 +145,19 @@ fn plan(
     let census: Census = broker::read(&reply).map_err(|reason| unread_queues(profile, &reason))?;
 
     let now = context.now();
-    let is_cold = args.cold || profile.backup.cold || planner::reason_for_cold(&copies).is_some();
-    let manifest = Manifest {
+    let mut manifest = Manifest {
         began: Timestamp(now.as_second()),
-        is_cold,
         copies,
         queues: census.queues,
+        routes: census.routes,
         password_fingerprint: secrets.get(SecretKind::Password).map(|it| it.fingerprint().long()),
         ..describe_release(&volumes)
     };
+    manifest.is_cold =
+        args.cold || profile.backup.cold || planner::reason_for_cold(&volumes, &manifest).is_some();
+    if volumes.probes_check_vhosts() {
+        manifest.copies.iter_mut().for_each(|copy| copy.vhost_folders.clear());
+    }
     repository.require_room(manifest.bytes())?;
     require_restorable(&manifest)?;
 

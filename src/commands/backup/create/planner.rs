@@ -6,12 +6,13 @@ use std::sync::Arc;
 use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
 use crate::commands::backup::archive::{ASSUMED_RATE, Mount};
 use crate::commands::backup::counts::Census;
+use crate::commands::backup::delays::{self, Flow, Holds};
 use crate::commands::backup::manifest::{BrokerCopy, Manifest};
 use crate::commands::backup::repository::{Backup, Entry, origin_file};
 use crate::commands::backup::volumes::{self, RESTART_OF_POD, Volumes};
 use crate::commands::deploy::planner::{log_in, ready_line};
 use crate::context::operation::OperationKind;
-use crate::engine::{Plan, Step};
+use crate::engine::{Action, Plan, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::operations::offline::{self, Offline};
@@ -41,15 +42,33 @@ pub(super) struct CreateInput<'a> {
 ///
 /// With more than three brokers on Khepri, three copies must start together. A quorum queue that
 /// has its members there could elect one of the two older ones, against what the newest has applied.
-pub(super) fn reason_for_cold(copies: &[BrokerCopy]) -> Option<&'static str> {
-    match copies {
-        [_] => Some("the release has one broker"),
-        [_, _] => Some("one of two brokers is no majority"),
+pub(super) fn reason_for_cold(volumes: &Volumes<'_>, manifest: &Manifest) -> Option<String> {
+    let reason = match manifest.copies.as_slice() {
+        [_] => "the release has one broker",
+        [_, _] => "one of two brokers is no majority",
         [first, _, _, _, ..] if first.khepri => {
-            Some("with Khepri, more than three copies from different moments cannot start safely")
+            "with Khepri, more than three copies from different moments cannot start safely"
         }
-        _ => None,
-    }
+        // A rolling backup with a warning is better than none.
+        _ if !can_start_together(volumes, manifest) => return None,
+        _ => return moving_messages(manifest),
+    };
+    Some(reason.to_owned())
+}
+
+fn moving_messages(manifest: &Manifest) -> Option<String> {
+    let Flow { source, target } = *delays::between_copies(manifest).first()?;
+    Some(format!(
+        "messages expire from {} into {}, which a rolling backup copies at different moments",
+        source.id, target.id
+    ))
+}
+
+/// Khepri boots only with a majority, which pods that start in order never reach.
+fn can_start_together(volumes: &Volumes<'_>, manifest: &Manifest) -> bool {
+    let needs_peers = manifest.newest().khepri && manifest.copies.len() > 1;
+    let is_parallel = volumes.set["spec"]["podManagementPolicy"] == "Parallel";
+    !needs_peers || !volumes.needs_helper_pods() || is_parallel
 }
 
 /// # Errors
@@ -78,10 +97,16 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     steps.push(log_in(release));
     steps.extend(delete_earlier(&backup, earlier, keep));
 
+    let mut warnings = Vec::from_iter(cluster.stream_warning().filter(|_| !manifest.is_cold));
+    if let Some(moving) = moving_messages(manifest).filter(|_| !manifest.is_cold) {
+        warnings.push(format!("{moving}; the backup may miss some, or have them twice").into());
+    }
+    warnings.extend(delays::warnings(manifest).into_iter().map(Text::from));
+
     let order = if manifest.is_cold { "all stop together" } else { "one stops at a time" };
     Ok(Plan {
         summary: format!("backup: {} · {order}", manifest.summary()),
-        warnings: Vec::from_iter(cluster.stream_warning().filter(|_| !manifest.is_cold)),
+        warnings,
         ..Plan::new("backup create", release, state, steps)
     })
 }
@@ -97,9 +122,7 @@ fn require_restartable(
         return Err(failure.hint(mqctl!["doctor", profile.name]));
     }
 
-    let start_together = manifest.is_cold && manifest.newest().khepri && manifest.copies.len() > 1;
-    let is_parallel = volumes.set["spec"]["podManagementPolicy"] == "Parallel";
-    if start_together && volumes.needs_helper_pods() && !is_parallel {
+    if manifest.is_cold && !can_start_together(volumes, manifest) {
         let message = "the pods start in order, so Khepri would find no majority after the stop";
         let upgrade = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
         return Err(refusal(ErrorCode::KhepriLeader, message)
@@ -133,13 +156,18 @@ impl Copier<'_> {
     fn all_together(&self) -> Vec<Step> {
         let pods = self.backup.manifest.pods();
         let brokers = count(pods.len(), "broker");
+        let target = &self.volumes.release.target;
+        let holds = Holds::new(&self.backup.manifest);
 
         let stop = Step::changes(format!("stop {brokers}"), "disconnects all clients first");
-        let stop = self.offline.take_all(stop, CountMessages(pods[0].clone()).into());
+        let mut last_actions = vec![CountMessages(pods[0].clone()).into()];
+        last_actions.extend(holds.hold(target).map(Action::Do));
+        let stop = self.offline.take_all(stop, last_actions);
 
         let mut steps = vec![stop.done(format!("{brokers} stopped"))];
         steps.extend((0..pods.len()).rev().map(|ordinal| self.copy(ordinal)));
         steps.push(self.start(&brokers, &pods));
+        steps.extend(holds.release(target).map(|release| delays::start_step().repeat(release)));
         steps
     }
 
@@ -174,7 +202,7 @@ fn effects(volumes: &Volumes<'_>, manifest: &Manifest, cluster: &ClusterQueues) 
 
     if manifest.is_cold {
         let seconds = restart * manifest.copies.len() as u64 + manifest.bytes() / ASSUMED_RATE;
-        let reason = reason_for_cold(&manifest.copies).map(|reason| format!(": {reason}"));
+        let reason = reason_for_cold(volumes, manifest).map(|reason| format!(": {reason}"));
         effects.push(format!(
             "all queues are away for about {}{}",
             format_age(seconds),
@@ -243,8 +271,9 @@ pub(super) fn start_again(state: &Live, now: Timestamp) -> Plan {
         let volumes = Volumes { release, state, set };
         let step = Step::changes("start the brokers", "that the backup has left stopped")
             .record(&release.target, move |journal| journal.failed_backup = Some(now));
-        steps
-            .push(offline::bring_all_back(state, step, volumes.pod_fate()).done("all brokers run"));
+        let step = offline::bring_all_back(state, step, volumes.pod_fate())
+            .repeat(delays::release_any(&release.target, &release.names.pods[0]));
+        steps.push(step.done("all brokers run"));
     }
 
     Plan {

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::commands::backup::archive::{self, Mount};
-use crate::commands::backup::counts::{Census, CountedQueue};
+use crate::commands::backup::counts::{Census, CountedQueue, STOPPING_SECONDS};
+use crate::commands::backup::delays::{self, Flow};
 use crate::commands::backup::manifest::Manifest;
 use crate::commands::backup::repository::{Backup, Entry, MANIFEST, Repository};
 use crate::engine::Task;
@@ -23,8 +24,8 @@ use crate::rabbitmq::queues::QueueType;
 use crate::release::state::backup::BackupNote;
 use crate::ui::output::format_bytes;
 
-/// The longest usual time from a count until the broker has stopped, in seconds.
-const STOPPING: u64 = 30;
+/// Messages per second that a consumer may take although it was idle whenever mqctl looked.
+const IDLE_RATE: u64 = 2;
 
 #[derive(Default)]
 struct Results {
@@ -64,42 +65,72 @@ impl Results {
             copy.stale_folders = own.difference(&remaining).copied().cloned().collect();
         }
 
-        manifest.queues = if manifest.is_cold { last.queues.clone() } else { self.as_copied(last) };
-    }
-
-    /// The last copy decides which queues exist. The messages of each are those of the last copy
-    /// that has a member of it.
-    fn as_copied(&self, last: &Census) -> Vec<CountedQueue> {
-        let counts: Vec<_> =
-            self.counts.iter().map(|(pod, census)| (pod, census.by_name())).collect();
-        let rate = self.counts.iter().map(|(_, census)| census.delivered_per_second).max();
-
-        let mut queues = Vec::new();
-        for queue in &last.queues {
-            let history: Vec<_> = counts
-                .iter()
-                .filter(|(pod, _)| queue.members.iter().any(|member| pod_of(member) == **pod))
-                .map(|(_, queues)| queues.get(&queue.id).filter(|then| then.is_same(queue)))
-                .collect();
-
-            // Any majority of a stream's members may choose its writer.
-            let copied =
-                if queue.kind == QueueType::Stream { history.first() } else { history.last() };
-            let Some(Some(then)) = copied else {
-                queues.push(CountedQueue { messages: 0, transient: 0, ..queue.clone() });
-                continue;
-            };
-
-            let has_shrunk = counts.windows(2).any(|pair| {
-                let [before, after] = [&pair[0], &pair[1]].map(|(_, all)| all.get(&queue.id));
-                before.map(|it| it.messages) > after.map(|it| it.messages)
-            });
-            let is_consumed = queue.kind != QueueType::Stream && (then.consumers > 0 || has_shrunk);
-            let drained = if is_consumed { STOPPING * (rate.unwrap_or(0) + 2) } else { 0 };
-            queues.push(CountedQueue { in_flight: then.unacked + drained, ..(**then).clone() });
+        // The last copy decides which queues exist, and how they are bound.
+        manifest.routes.clone_from(&last.routes);
+        manifest.queues.clone_from(&last.queues);
+        if !manifest.is_cold {
+            self.rewind_to_copies(manifest);
         }
-        queues
+
+        let counts: Vec<_> = self.counts.iter().map(|(_, census)| census.by_name()).collect();
+        for queue in &mut manifest.queues {
+            let history = counts.iter().filter_map(|queues| queues.get(&queue.id).copied());
+            let history: Vec<_> = history.filter(|then| then.is_same(queue)).collect();
+            queue.in_flight = in_flight(queue, &history);
+        }
     }
+
+    /// Gives each queue the messages that it had when the copy that decides about it was made.
+    fn rewind_to_copies(&self, manifest: &mut Manifest) {
+        let counts: BTreeMap<_, _> =
+            self.counts.iter().map(|(pod, census)| (pod, census.by_name())).collect();
+        let at_copy = |queue: &CountedQueue, ordinal: Option<usize>| {
+            let then = *counts.get(&manifest.copies[ordinal?].pod)?.get(&queue.id)?;
+            then.is_same(queue).then_some(then)
+        };
+
+        let mut queues = BTreeMap::new();
+        for queue in &manifest.queues {
+            let empty = || CountedQueue { messages: 0, transient: 0, ..queue.clone() };
+            let then = at_copy(queue, manifest.deciding_copy(queue)).cloned().unwrap_or_else(empty);
+            queues.insert(queue.id.clone(), then);
+        }
+
+        // A message that left a delay queue after its target was copied is in neither copy. The
+        // backup still counts it, so that a restore reports it.
+        let first = self.counts.first().map(|(_, census)| census.queues.clone());
+        let at_start = Manifest { queues: first.unwrap_or_default(), ..manifest.clone() };
+        for Flow { source, target } in delays::between_copies(&at_start) {
+            let earlier = at_copy(source, manifest.deciding_copy(target));
+            if manifest.deciding_copy(target) > manifest.deciding_copy(source)
+                && let (Some(earlier), Some(copied)) = (earlier, queues.get_mut(&source.id))
+                && earlier.is_same(copied)
+                && earlier.lasting() > copied.lasting()
+            {
+                *copied = earlier.clone();
+            }
+        }
+        manifest.queues = queues.into_values().collect();
+    }
+}
+
+/// The most that the consumers of this queue can finish before its broker stops. `history` has its
+/// counts during the backup.
+fn in_flight(queue: &CountedQueue, history: &[&CountedQueue]) -> u64 {
+    if queue.kind == QueueType::Stream {
+        return 0;
+    }
+
+    let rate = history.iter().map(|then| then.delivered_per_second).max().unwrap_or(0);
+    let idle_rate = if queue.consumers > 0 { IDLE_RATE } else { 0 };
+
+    // Without statistics, only the shrinking of the queue tells. Expiry would shrink it too.
+    let is_consumed = |then: &CountedQueue| then.consumers > 0 || !then.is_due_at(u64::MAX);
+    let pairs = history.windows(2).filter(|pair| is_consumed(pair[0]));
+    let shrinkage = pairs.map(|pair| pair[0].lasting().saturating_sub(pair[1].lasting())).max();
+
+    let by_rate = STOPPING_SECONDS.saturating_mul(rate.saturating_add(idle_rate));
+    by_rate.max(shrinkage.unwrap_or(0)).saturating_add(queue.unacked)
 }
 
 #[derive(Debug)]

@@ -11,6 +11,7 @@ use serde_json::json;
 use crate::chart::{ChartRef, ResourceNames};
 use crate::commands::backup::archive::Unpack;
 use crate::commands::backup::counts;
+use crate::commands::backup::delays::Holds;
 use crate::commands::backup::repository::Backup;
 use crate::commands::backup::volumes::{self, Volumes};
 use crate::commands::deploy::planner::log_in;
@@ -198,6 +199,7 @@ impl Restore<'_> {
     fn start(&self, live: &Live, running: usize) -> Vec<Step> {
         let Release { target, names, .. } = self.release;
         let manifest = &self.backup.manifest;
+        let holds = Holds::new(manifest);
 
         let mut steps = Vec::new();
         let mut started = 0;
@@ -208,6 +210,11 @@ impl Restore<'_> {
                 if started == 0 { "with the newest data" } else { "once each queue has a leader" };
             let step = Step::changes(format!("start {list}"), detail);
             let mut step = start::start_first(live, step, size);
+
+            // An interrupted count has left the ports closed, so no pod would become ready.
+            if running == names.pods.len() {
+                step = holds.admit_clients(target).into_iter().fold(step, Step::try_run);
+            }
 
             // The probes of some charts log in, and the next pod may wait for that.
             if self.sets_password && started == 0 {
@@ -222,6 +229,7 @@ impl Restore<'_> {
             steps.push(step.done(format!("{list} started")));
             started = size;
         }
+        steps.extend(holds.release_step(target));
         steps
     }
 

@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::archive::{Mount, Unpack};
+use super::delays::Holds;
 use super::manifest::Manifest;
 use super::repository::Backup;
 use super::{RepositoryArgs, counts};
@@ -129,6 +130,7 @@ fn steps(
             .action(BootCopies(Arc::clone(backup)))
             .done("copies booted; each queue has a leader"),
     );
+    steps.extend(Holds::new(&backup.manifest).release_step(target));
     steps.push(counts::compare(backup).action(MarkVerified(Arc::clone(backup))));
     steps.push(delete_namespace(release));
     steps

@@ -1,0 +1,174 @@
+%% Keeps virtual hosts from starting until mqctl can start their queues in the right order.
+%%
+%% A queue expires its overdue messages the moment it starts, and by default RabbitMQ drops those whose dead-letter target isn't
+%% running yet. The first thing a virtual host does at its start is to write the file `.vhost`. If that is a directory, the start
+%% fails before it has touched a queue, and the broker boots without the virtual host. `unpack.sh` creates the same marker.
+%%
+%% The input has the `stages` of each virtual host: the quorum `queues` and the `brokers` with classic queues, the targets first.
+-module(mqctl_holds).
+
+-export([folders/0, held/0, hold/1, release/1]).
+
+
+%% The folder of each virtual host. There are none if this broker can't boot safely while one of them is down.
+-spec folders() -> #{binary() => binary()}.
+folders() ->
+    StopsBroker = lists:member(application:get_env(rabbit, vhost_restart_strategy, continue), [stop_node, permanent]),
+    PublishesAtBoot = lists:keymember(rabbitmq_delayed_message_exchange, 1, application:which_applications()),
+    CanHold = not (StopsBroker orelse PublishesAtBoot orelse rabbit_definitions:has_configured_definitions_to_load()),
+
+    maps:from_list([ {mqctl_text:from_bytes(Vhost), list_to_binary(filename:basename(rabbit_vhost:msg_store_dir_path(Vhost)))}
+                     || CanHold, Vhost <- rabbit_vhost:list_names() ]).
+
+
+%% The virtual hosts that are held on at least one running broker.
+-spec held() -> [binary()].
+held() ->
+    Vhosts = rabbit_vhost:list_names(),
+    lists:usort([ Vhost
+                  || Broker <- mqctl_versions:running_members(),
+                     Folders <- [call(Broker, lists, map, [fun rabbit_vhost:msg_store_dir_path/1, Vhosts])],
+                     {Vhost, Folder} <- lists:zip(Vhosts, Folders),
+                     call(Broker, filelib, is_dir, [filename:join(Folder, ".vhost")]) ]).
+
+
+%% Prepares a shutdown of all brokers. The sources of dead letters stop here, while their targets still run.
+-spec hold(map()) -> ok.
+hold(#{<<"vhosts">> := Vhosts}) ->
+    Brokers = mqctl_versions:running_members(),
+    [ hold(Vhost, Stages, Brokers)
+      || #{<<"name">> := Name, <<"stages">> := Stages} <- Vhosts, Vhost <- [mqctl_text:to_bytes(Name)], rabbit_vhost:exists(Vhost) ],
+    ok.
+
+
+hold(Vhost, Stages, Brokers) ->
+    [ set_marker(Vhost, Broker) || Broker <- Brokers ],
+
+    Queues = quorum_queues(Vhost),
+    Stop = fun(Stage) ->
+                   [ ra:stop_server(quorum_queues, member(Queue, Broker)) || Queue <- queues_in(Stage, Queues), Broker <- mqctl_versions:member_brokers(Queue) ],
+                   [ stop_vhost(Vhost, Broker) || Broker <- brokers_in(Stage, Brokers) ]
+           end,
+    lists:foreach(Stop, lists:reverse(Stages)).
+
+
+set_marker(Vhost, Broker) ->
+    Marker = marker(Vhost, Broker),
+    call(Broker, file, delete, [Marker]),
+    ok = call(Broker, filelib, ensure_dir, [filename:join(Marker, "any")]).
+
+
+stop_vhost(Vhost, Broker) ->
+    [ call(Broker, supervisor, terminate_child, [rabbit_vhost_sup_sup, element(4, Row)]) || Row <- call(Broker, ets, lookup, [rabbit_vhost_sup_sup, Vhost]) ].
+
+
+%% Starts every held virtual host, whether or not the input has stages for it. `brokers` is in the order of the copies, the newest
+%% first. A call that has failed or was interrupted can be repeated.
+-spec release(map()) -> ok.
+release(#{<<"vhosts">> := Vhosts, <<"brokers">> := NewestFirst}) ->
+    rabbit:is_running() orelse mqctl_errors:fail("the broker is not running"),
+    Running = mqctl_versions:running_members(),
+    Named = [ Broker || Name <- NewestFirst, Broker <- Running, atom_to_binary(Broker) =:= Name ],
+    length(Named) =:= length(NewestFirst) orelse mqctl_errors:fail("~b of ~b brokers run", [length(Named), length(NewestFirst)]),
+    Brokers = Named ++ (Running -- Named),
+
+    Order = maps:from_list([ {mqctl_text:to_bytes(Name), Stages} || #{<<"name">> := Name, <<"stages">> := Stages} <- Vhosts ]),
+    [ release(Vhost, maps:get(Vhost, Order, []), Brokers) || Vhost <- held() ],
+    ok.
+
+
+release(Vhost, Stages, Brokers) ->
+    [ recover_routes(Vhost, Broker) || Broker <- Brokers ],
+
+    %% The queues that no stage names send no dead letters, but may receive them.
+    Queues = quorum_queues(Vhost),
+    start_queues(Vhost, Queues -- lists:append([ queues_in(Stage, Queues) || Stage <- Stages ]), Brokers),
+    mqctl_errors:retry(fun() -> require_stream_leaders(Vhost) end, 40),
+
+    Start = fun(Stage) ->
+                    start_queues(Vhost, queues_in(Stage, Queues), Brokers),
+                    [ start_vhost(Vhost, Broker) || Broker <- brokers_in(Stage, Brokers) ]
+            end,
+    lists:foreach(Start, Stages),
+    [ start_vhost(Vhost, Broker) || Broker <- Brokers ].
+
+
+%% Mnesia loads exchanges and bindings only with their virtual host, but the quorum queues need them earlier here.
+recover_routes(Vhost, Broker) ->
+    Names = [ amqqueue:get_name(Queue) || Queue <- mqctl_queues:shared(), amqqueue:get_vhost(Queue) =:= Vhost ],
+    mqctl_versions:uses_khepri() =:= true orelse
+    call(Broker, rabbit_binding, recover, [call(Broker, rabbit_exchange, recover, [Vhost]), Names]).
+
+
+%% One broker joins at a time, so that the first majority of each queue includes its newest copy.
+start_queues(Vhost, Queues, Brokers) ->
+    Join = fun(Broker, Earlier) ->
+                   Local = [ mqctl_queues:current(Queue) || Queue <- Queues, lists:member(Broker, mqctl_versions:member_brokers(Queue)) ],
+                   call(Broker, rabbit_quorum_queue, recover, [Vhost, Local]),
+
+                   Started = Earlier ++ [Broker],
+                   [ await_leader(Queue, Started) || Queue <- Local ],
+                   Started
+           end,
+    lists:foldl(Join, [], Brokers).
+
+
+%% A member drops a dead letter unless it knows the leader, so every member is asked.
+await_leader(Queue, Started) ->
+    mqctl_limits:safe_point(),
+    All = mqctl_versions:member_brokers(Queue),
+    Members = [ member(Queue, Broker) || Broker <- Started, lists:member(Broker, All) ],
+
+    Ask = fun() ->
+                  case [ Member || Member <- Members, element(1, ra:members(Member, 2000)) =/= ok ] of
+                      [] ->
+                          ok;
+                      _Leaderless ->
+                          %% Members that have started empty call no election by themselves.
+                          catch ra:trigger_election(hd(Members)),
+                          mqctl_errors:fail("the queue `~ts` has no leader", [mqctl_queues:title(Queue)])
+                  end
+          end,
+    2 * length(Members) > length(All) andalso mqctl_errors:retry(Ask, 5).
+
+
+require_stream_leaders(Vhost) ->
+    [ mqctl_errors:fail("the stream `~ts` has no leader", [mqctl_queues:title(Stream)])
+      || Stream <- mqctl_queues:streams(),
+         amqqueue:get_vhost(Stream) =:= Vhost,
+         not lists:keymember(leader, 2, mqctl_queues:roles(mqctl_queues:current(Stream))) ],
+    ok.
+
+
+start_vhost(Vhost, Broker) ->
+    call(Broker, file, del_dir, [marker(Vhost, Broker)]),
+    call(Broker, rabbit_vhost_sup_sup, start_vhost, [Vhost]),
+
+    call(Broker, rabbit_vhost_sup_sup, is_vhost_alive, [Vhost]) orelse
+    mqctl_errors:fail("the virtual host `~ts` did not start on ~ts", [mqctl_text:from_bytes(Vhost), Broker]).
+
+
+marker(Vhost, Broker) ->
+    filename:join(call(Broker, rabbit_vhost, msg_store_dir_path, [Vhost]), ".vhost").
+
+
+quorum_queues(Vhost) ->
+    [ Queue || Queue <- mqctl_queues:shared(), amqqueue:get_vhost(Queue) =:= Vhost, mqctl_queues:type(Queue) =:= quorum ].
+
+
+queues_in(#{<<"queues">> := Names}, Queues) ->
+    Wanted = [ mqctl_text:to_bytes(Name) || Name <- Names ],
+    [ Queue || Queue <- Queues, lists:member(element(4, amqqueue:get_name(Queue)), Wanted) ].
+
+
+brokers_in(#{<<"brokers">> := Names}, Brokers) ->
+    [ Broker || Broker <- Brokers, lists:member(atom_to_binary(Broker), Names) ].
+
+
+member(Queue, Broker) ->
+    {element(1, amqqueue:get_pid(Queue)), Broker}.
+
+
+%% The start of a virtual host takes as long as its message store needs.
+call(Broker, Module, Function, Arguments) ->
+    erpc:call(Broker, Module, Function, Arguments, infinity).
