@@ -30,8 +30,8 @@ const QUORUM: &str = "quorum";
 const STREAM: &str = "stream";
 /// A message waits in `delay` for its own time to live, then in `retry` for that of the queue, and
 /// ends in `due`. Both hops are at least once, because RabbitMQ's default loses messages by design.
-pub(super) const DELAY: &str = "delay";
-pub(super) const RETRY: &str = "retry";
+const DELAY: &str = "delay";
+const RETRY: &str = "retry";
 pub(super) const DUE: &str = "due";
 
 /// During a fault, a publisher gives up a confirm after this time, and goes on with the next queue.
@@ -53,6 +53,9 @@ pub(super) struct Loss {
     pub(super) emptied: BTreeSet<String>,
     /// Whether anything that was confirmed after the fault began may be lost, too.
     pub(super) newest: bool,
+    /// Whether the messages that were published after the traffic began may be lost, as in the
+    /// restore of a backup. Earlier ones must arrive, even if they were still on their way.
+    pub(super) later_messages: bool,
     /// Whether all messages are lost, as in a rebuild.
     pub(super) all_messages: bool,
 }
@@ -88,7 +91,8 @@ impl Book {
                     || (loss.newest && number > self.last_before_fault)
             }
         };
-        (is_covered || loss.all_messages) && number <= self.last_before_audit
+        let is_later = loss.later_messages && number > self.last_before_fault;
+        (is_covered || is_later || loss.all_messages) && number <= self.last_before_audit
     }
 
     /// A message must come before all that were published after its confirm. Those that two

@@ -1,6 +1,7 @@
 //! Backups, restores and moves of volumes, each checked with the ledger.
 
 mod changes;
+mod delays;
 mod failures;
 mod forged;
 mod isolation;
@@ -10,7 +11,7 @@ mod volumes;
 use serde_json::json;
 
 use super::advice::shell;
-use super::ledger::{DELAY, Loss, RETRY};
+use super::ledger::Loss;
 use super::release::Release;
 use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD};
 use crate::harness::family::Family;
@@ -44,6 +45,11 @@ pub(crate) fn tests() -> Vec<Test> {
         ledger("chart stable", family(Family::Stable, 1)).long(),
         ledger("chart cloudpirates", family(Family::CloudPirates, 1)).long(),
         ledger("chart groundhog2k", family(Family::Groundhog2k, 1)).long(),
+        test("two rounds on 3.10", builtin(OLD, 3), two_rounds).long(),
+        test("delays, 1 on Khepri", builtin(KHEPRI, 1), delays::one_broker).long(),
+        test("delays, 1 on 3.10", builtin(OLD, 1), delays::one_broker).long(),
+        test("delays, across 3 on Mnesia", builtin(MNESIA, 3), delays::across_brokers).long(),
+        test("delays, rolling on Khepri", builtin(KHEPRI, 3), delays::rolling).long(),
         test("another namespace", builtin(MNESIA, 1), other_namespace).long(),
         test("the page, with full node names", builtin(KHEPRI, 1).with_full_names(), page).long(),
         builtin(KHEPRI, 1).test("streams advertise the full name", advertised_host).long(),
@@ -95,23 +101,22 @@ pub(super) fn round_trip(release: &mut Release) -> Vec<String> {
     // The restore must undo this.
     world.namespace.shell(world.pod(0), "rabbitmqctl delete_queue quorum");
 
-    // The balance doesn't follow dead letters yet, so it may miss a message that has left the delay
-    // chain just before its broker stopped. The audit below checks that the message has arrived.
-    let restored = mqctl(world, &RESTORE, &["-o", "json"]);
-    let report = restored.json();
-    let balances = report["queues"].as_array().into_iter().flatten();
-    let mut short = balances.filter(|queue| queue["isLost"] == true).peekable();
-    let exit_code = if short.peek().is_some() { 3 } else { 0 };
-    assert!(short.all(|queue| queue["name"] == DELAY || queue["name"] == RETRY), "{report:#}");
-    restored.expect(exit_code);
-
+    world.mqctl(&RESTORE).expect(0);
     world.assert_healthy();
     assert_no_trace(world);
     if has_changes {
         changes::assert_restored(world);
     }
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
-    ledger.audit(&Loss { newest: true, ..Loss::default() })
+    ledger.audit(&Loss { later_messages: true, ..Loss::default() })
+}
+
+/// The second round declares queues under the names of those that were deleted during the first
+/// backup. RabbitMQ 3.10 starts no member on a broker that still has such a name registered.
+fn two_rounds(release: &mut Release) {
+    for _ in 0..2 {
+        assert_eq!(round_trip(release), [""; 0]);
+    }
 }
 
 /// The other computer has neither the profile nor the secrets.

@@ -98,7 +98,8 @@ impl Fault {
             self.lost_volumes.iter().map(|ordinal| world.pod(*ordinal).to_owned()).collect();
         let newest = self.loses_newest || 2 * self.lost_volumes.len() > world.brokers().len();
         let emptied = self.emptied.iter().map(|queue| (*queue).to_owned()).collect();
-        Loss { classic_queues_of, emptied, newest, all_messages: self.needs_rebuild }
+        let all_messages = self.needs_rebuild;
+        Loss { classic_queues_of, emptied, newest, all_messages, later_messages: false }
     }
 }
 
