@@ -21,8 +21,10 @@ use repository::Repository;
 
 mod archive;
 mod attachments;
+mod balance;
 pub(crate) mod counts;
 pub(crate) mod create;
+mod delays;
 mod list;
 pub mod manifest;
 pub(crate) mod move_volumes;
