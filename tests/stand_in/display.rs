@@ -34,7 +34,8 @@ fn describe_stdin(call: &Call) -> String {
     }
     if json["kind"] == "Pod" {
         let (spec, name) = (&json["spec"], json["metadata"]["name"].as_str().unwrap());
-        let claim = spec["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str().unwrap();
+        let claim = spec["volumes"][0]["persistentVolumeClaim"]["claimName"].as_str();
+        let claim = claim.unwrap_or("no claim");
         return format!(
             "(pod {name} on {claim}) {}",
             spec["containers"][0]["command"][4].as_str().unwrap()

@@ -187,7 +187,9 @@ fn run_helper_pod(cluster: &Cluster, mut pod: Object) {
         broker::write_feature_flags(cluster, &format!("prodmq-{ordinal}"), script);
     }
 
-    pod.status = json!({"phase": "Succeeded"});
+    // The trial pod of a restore has no claim, and only has to start.
+    let is_trial = pod.spec["volumes"][0]["emptyDir"].is_object();
+    pod.status = json!({"phase": if is_trial { "Running" } else { "Succeeded" }});
     cluster.store(&pod);
 }
 

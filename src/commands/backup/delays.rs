@@ -193,7 +193,7 @@ impl<'a> Holds<'a> {
             self.vhosts.iter().map(|(name, flows)| json!({"name": name, "stages": stages(flows)}));
         let brokers: Vec<&String> = self.manifest.copies.iter().map(|copy| &copy.node).collect();
 
-        let call = function.with(json!({"vhosts": Vec::from_iter(vhosts), "brokers": brokers}));
+        let call = function.with(json!({"vhosts": vhosts.collect::<Vec<_>>(), "brokers": brokers}));
         (!self.is_empty()).then(|| call.within(PATIENCE).op(target, &self.manifest.newest().pod))
     }
 }

@@ -10,7 +10,7 @@ const COUNTED_AT: u64 = 1_800_000_000_000;
 fn queue(name: &str, kind: &str, ordinals: &[u32]) -> Value {
     let members = ordinals.iter().map(|ordinal| format!("rabbit@prodmq-{ordinal}.prodmq-headless"));
     json!({
-        "vhost": "/", "name": name, "type": kind, "members": Vec::from_iter(members),
+        "vhost": "/", "name": name, "type": kind, "members": members.collect::<Vec<_>>(),
         "messages": 600, "transient": 0, "unacked": 0, "consumers": 0, "isTemporary": false,
         "hasRetention": false, "countedAt": COUNTED_AT,
     })

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{CREATE, change_broker, copyable, let_brokers_be_copied, running};
+use super::{CREATE, Change, change_broker, copyable, let_brokers_be_copied, running};
 use crate::doctor::{impaired, probed};
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
@@ -28,7 +28,7 @@ fn with_partition(world: &World) {
 
 #[test]
 fn refuses_a_degraded_release_at_once_with_the_fix() {
-    let faults: [(fn(&World), &str); 4] = [
+    let faults: [(Change, &str); 4] = [
         (|world| with_queue_on(world, &[0, 1]), "mqctl recover prodmq"),
         (with_partition, "delete pod prodmq-2"),
         (

@@ -16,6 +16,8 @@ mod rehearsal;
 mod retention;
 mod schedule;
 
+type Change = fn(&World);
+
 const SETTINGS: &str = "backup: {repository: ../backups}\n";
 pub const ID: &str = "2026-01-01T02-00-00Z";
 const CREATE: [&str; 4] = ["backup", "create", "prodmq", "--yes"];
@@ -68,7 +70,7 @@ fn let_brokers_be_copied(world: &World) {
         world.answer(&format!("kubectl * exec *mqctl_backup:{function}*"), &json!("ok"));
     }
     world.answer("kubectl * exec * sh -s mqctl_cluster:evidence*", &json!({"stopped": true}));
-    world.respond("kubectl * exec * tar -C *", 0, &"\0".repeat(1024), "");
+    world.respond("kubectl * exec * tar *-C *", 0, &"\0".repeat(1024), "");
 }
 
 /// A running release of which a backup succeeds.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{CREATE, RESTORE, answer_with_queues, change_broker, copyable, queue};
+use super::{CREATE, Change, RESTORE, answer_with_queues, change_broker, copyable, queue};
 use crate::discovery::change;
 use crate::doctor::{probe, probed};
 use crate::harness::objects::PODS;
@@ -124,10 +124,10 @@ fn a_second_loss_does_not_displace_the_backup_with_the_messages() {
 
 #[test]
 fn notices_each_kind_of_loss() {
-    let losses: [(&str, fn(&World)); 4] = [
+    let losses: [(&str, Change); 4] = [
         ("a broker with unreplicated messages", |world| set_data_id(world, &["prodmq-0"], "")),
         ("a command reported missing data", |world| {
-            add_to_history(world, "restart", "dataMissing")
+            add_to_history(world, "restart", "dataMissing");
         }),
         ("the queues that held most", |world| answer_with_queues(world, &[])),
         ("the brokers started over", |world| {
@@ -167,7 +167,7 @@ fn create_claims_now(world: &World) {
 
 #[test]
 fn ordinary_changes_are_not_losses() {
-    let changes: [(&str, fn(&World)); 4] = [
+    let changes: [(&str, Change); 4] = [
         ("consumers have emptied a queue", |world| answer_with_queues(world, &[queue(0, 0)])),
         ("a broker without unreplicated messages", |world| set_data_id(world, &["prodmq-2"], "")),
         ("a queue was purged", |world| add_to_history(world, "queues purge", "succeeded")),

@@ -32,7 +32,7 @@ pub(super) fn back_up_meanwhile(world: &World) -> bool {
     run.signal("CONT");
 
     // mqctl can't tell these deletions from a loss, so it reports them. The backup is complete.
-    run.wait(STEP).expect(3).assert_stderr(&["manifest written", "`deleted.quorum` is gone"]);
+    run.wait(STEP).expect(3).assert_stderr(&["Z written", "`deleted.quorum` is gone"]);
     true
 }
 
