@@ -66,8 +66,8 @@ impl Release {
     pub(crate) fn rehearsal_warning(&self) -> Option<Text> {
         let origin = self.profile.rehearsal_of.as_ref()?;
         let warning = format!(
-            "this is a rehearsal of the release in `{origin}`, so mqctl leaves bindings, external \
-             addresses, the backup schedule, and shovel and federation links alone"
+            "this is a rehearsal of the release in `{origin}`, so the copy gets no binding Secrets, \
+             external addresses or backup schedule, and starts no shovel or federation links"
         );
         Some(warning.into())
     }

@@ -53,9 +53,9 @@ pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Optio
     let [before, after] = [current, next].map(|set| container(set, &release.names.container));
     request_increase(&mut spec["containers"][0], before, after);
 
-    let step = Step::changes("start a trial pod", "with the new image and placement")
+    let step = Step::changes("start a trial pod", "with the profile's image and placement")
         .action(TrialPod { name, manifest: pod })
-        .done("a pod with the new image and placement has started");
+        .done("a pod with the profile's image and placement has started");
     Some(step)
 }
 

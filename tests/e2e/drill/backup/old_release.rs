@@ -74,7 +74,7 @@ pub(super) fn abandon_after_kills(release: &mut Release) {
     ledger.write_through("mq-0");
     let (pods, volumes) = (world.namespace.pods(), volumes(world));
 
-    kill_after(world, &RESTORE, "a pod with the new image");
+    kill_after(world, &RESTORE, "and placement has started");
     world.mqctl(&ABANDON).expect(0);
     assert_eq!(world.namespace.pods(), pods);
 
