@@ -133,6 +133,9 @@ fn require_quota(context: &Context, release: &Release, live: &Live, kept: &Kept)
     outcome.map_err(|error| match error.downcast::<Failure>() {
         Ok(mut failure) if !set_aside.is_empty() => {
             failure.message += ", because the old ones are kept until the restore has succeeded";
+
+            // With its code, the hints would be replaced by the advice to use smaller volumes.
+            failure.code = None;
             failure.hint(give_up_hint(release)).into()
         }
         Ok(failure) => failure.into(),
