@@ -49,7 +49,7 @@ pub(super) struct CreateInput<'a> {
 pub(super) fn reason_for_cold(volumes: &Volumes<'_>, manifest: &Manifest) -> Option<String> {
     let reason = match manifest.copies.as_slice() {
         [_] => "the release has one broker",
-        [_, _] => "one of two brokers is no majority",
+        [_, _] => "two brokers lose quorum when either one stops",
         [first, _, _, _, ..] if first.khepri => {
             "with Khepri, more than three copies from different moments cannot start safely"
         }
