@@ -21,7 +21,8 @@ use crate::system::units::parse_thousandths;
 /// The pod's time limit in seconds, which has to cover the pull of its images.
 const LIFETIME: u32 = 3600;
 
-/// `next` is the StatefulSet that the restore creates. Returns `None` if there is none yet.
+/// `next` is the StatefulSet that the restore creates. Returns `None` if the old release has none,
+/// because then no running broker is at stake.
 pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Option<Step> {
     let current = &old.stateful_set.as_ref()?.manifest;
     let name = release.names.volume_readers[0].clone();
