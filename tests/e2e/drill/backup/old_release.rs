@@ -136,7 +136,7 @@ fn assert_is_back(Release { world, ledger, .. }: &Release, old_volumes: &[String
     assert_eq!(ledger.audit(&Loss::default()), [""; 0]);
 }
 
-/// The PersistentVolumes of all claims in the namespace.
+/// The `PersistentVolume` of each claim in the namespace.
 fn volumes(world: &World) -> Vec<String> {
     let claims = world.namespace.list("pvc");
     claims.iter().map(|claim| claim["spec"]["volumeName"].as_str().unwrap().to_owned()).collect()
