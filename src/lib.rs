@@ -16,14 +16,16 @@ pub mod app;
 pub mod chart;
 pub mod commands;
 pub mod context;
+pub mod definitions;
+pub mod diagnosis;
 pub mod engine;
 pub mod error;
 pub mod helm;
 pub mod kube;
-mod operations;
+pub mod live;
+pub mod operations;
 pub mod profile;
 pub mod rabbitmq;
-pub mod release;
 pub mod system;
 pub mod text;
 pub mod ui;
@@ -53,7 +55,7 @@ pub fn main() -> std::process::ExitCode {
 fn run(cli: &app::Cli) -> ExitCode {
     let result = Context::new(&cli.globals, app::operation_of(&cli.command)).and_then(|context| {
         plan_again_if_outdated(|| app::run(&cli.command, &context))
-            .map_err(|error| release::discovery::advise(&context, context.advise(error)))
+            .map_err(|error| live::discovery::advise(&context, context.advise(error)))
     });
     result.unwrap_or_else(|error| ui::output::print_error(&error))
 }

@@ -12,7 +12,7 @@ use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell}
 use crate::context::Context;
 use crate::context::globals::Globals;
 use crate::error::exit_code::ExitCode;
-use crate::release::discovery;
+use crate::live::discovery;
 use crate::ui::output;
 use crate::{app, profile};
 

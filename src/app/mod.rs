@@ -6,16 +6,14 @@
 use anyhow::Result;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
-use crate::commands::credentials::CredentialsCommand;
-use crate::commands::deploy::{install, plan, scale, upgrade};
-use crate::commands::doctor::bundle;
-use crate::commands::export::chart;
-use crate::commands::lifecycle::{delete, restart, start, stop};
-use crate::commands::recover::force_boot;
+use crate::commands::credentials::{self, CredentialsCommand};
+use crate::commands::doctor::{self, bundle};
+use crate::commands::export::{self, chart};
+use crate::commands::recover::{self, force_boot};
 use crate::commands::{
-    abandon, backup, check, clients, connect, credentials, ctl, definitions, doctor, explain,
-    export, expose, history, init, inspect, list, logs, migrate, profile, queues, rebuild, recover,
-    status, version,
+    abandon, backup, check, clients, connect, ctl, definitions, delete, explain, expose, history,
+    init, inspect, install, list, logs, migrate, plan, profile, queues, rebuild, restart, scale,
+    start, status, stop, upgrade, version,
 };
 use crate::context::Context;
 use crate::context::globals::Globals;

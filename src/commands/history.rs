@@ -6,12 +6,11 @@ use serde_json::{Value, json};
 
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::live::journal::{Change, Entry, Outcome};
+use crate::live::observe::{StateQuery, require_readable_journal};
+use crate::live::state::Unfinished;
+use crate::live::{Live, discovery};
 use crate::profile::Release;
-use crate::release::discovery;
-use crate::release::journal::{Change, Entry, Outcome};
-use crate::release::live::Live;
-use crate::release::observe::{StateQuery, require_readable_journal};
-use crate::release::state::Unfinished;
 use crate::system::secret::SecretStore;
 use crate::text::{Style, Text};
 use crate::ui::output::{self, format_age};

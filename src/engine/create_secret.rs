@@ -13,7 +13,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::release::observe;
+use crate::live::observe;
 use crate::system::process::StdinPart;
 use crate::system::secret::{Secret, SecretKind};
 

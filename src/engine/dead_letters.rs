@@ -5,9 +5,9 @@ use anyhow::Result;
 
 use super::Plan;
 use crate::context::Context;
+use crate::live::state::PodState;
 use crate::rabbitmq::broker;
 use crate::rabbitmq::dead_letters::{self, QueuesAtRisk};
-use crate::release::state::PodState;
 use crate::system::secret::SecretStore;
 use crate::text::printable::one_line;
 

@@ -8,13 +8,13 @@ use anyhow::Result;
 use super::execution::{Execution, timed_out};
 use super::{ExpectedHealth, Plan, StepId, Task, wait};
 use crate::chart::ResourceNames;
+use crate::diagnosis::health;
+use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::live::failed_read::FailedRead;
 use crate::rabbitmq::{self, BrokerStatus};
-use crate::release::health;
-use crate::release::health::fetch::{HealthQuery, HealthReport};
-use crate::release::verdict::FailedRead;
 
 pub(crate) const STEP: StepId = StepId("verify the health");
 

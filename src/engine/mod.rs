@@ -11,12 +11,12 @@ use crate::kube::gitops::GitSync;
 use crate::kube::op::Op;
 use crate::kube::owner::Owners;
 use crate::kube::target::Target;
+use crate::live::state::{ClusterState, PodState};
 use crate::profile::Release;
-use crate::release::state::{ClusterState, PodState};
 use crate::text::Text;
 use crate::ui::page::Page;
 
-pub use crate::release::health::ExpectedHealth;
+pub use crate::diagnosis::health::ExpectedHealth;
 pub(crate) use comparison::Loss;
 pub(crate) use guard::Guard;
 pub use lease::{AdditionalLease, LeaseRequest};

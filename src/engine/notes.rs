@@ -1,9 +1,9 @@
 //! What a plan reports besides its steps.
 
 use super::lost_messages::LostMessages;
-use crate::release::drift::{self, Difference};
-use crate::release::journal::Change;
-use crate::release::lint::{self, LintWarning};
+use crate::diagnosis::drift::{self, Difference};
+use crate::diagnosis::lint::{self, LintWarning};
+use crate::live::journal::Change;
 use crate::ui::page::Page;
 
 /// The explanations, differences and lint warnings of a plan.

@@ -17,9 +17,9 @@ use crate::kube::objects::{self, Kind};
 use crate::kube::op::{Effect, Op};
 use crate::kube::target::Target;
 use crate::kube::{kubectl, operator};
+use crate::live::state::ClusterState;
+use crate::live::state::operator::show_pods;
 use crate::profile::Release;
-use crate::release::state::ClusterState;
-use crate::release::state::operator::show_pods;
 use crate::system::units::format_duration;
 use crate::text::{Style, Text};
 

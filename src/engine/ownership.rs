@@ -10,7 +10,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::owner::{Affected, MANAGED_BY, Owners};
 use crate::kube::target::INSTANCE;
-use crate::release::readable::require_whole;
+use crate::live::observe::readable::require_whole;
 use crate::system::secret::SecretStore;
 use crate::text::printable::one_line;
 

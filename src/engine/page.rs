@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::{Impact, Overview, Plan, Step};
-use crate::release::{drift, lint};
+use crate::diagnosis::{drift, lint};
 use crate::system::units::count;
 use crate::text::{Style, Text, text};
 use crate::ui::page::{Page, Table};

@@ -18,7 +18,7 @@ use crate::helm::hooks::Hook;
 use crate::helm::privileges::Privilege;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::release::journal::Journal;
+use crate::live::journal::Journal;
 use crate::text::Text;
 use crate::ui::page::Page;
 

@@ -1,24 +1,29 @@
-//! What commands do to brokers. Each operation is implemented once and contains its own guards, so
-//! a command can't forget them. The kubectl calls that scale or delete brokers are private to this
-//! module, and every operation needs a [`Live`](crate::release::live::Live) release, so it never
-//! takes the number of brokers from a profile.
+//! What commands do. An operation turns the live release and the user's wish into a plan, or into
+//! steps of one. Each module imports only from those that follow it in this list, and a test checks
+//! that.
 //!
-//! | hazard | guard |
-//! |---|---|
-//! | Kubernetes would delete volumes | `guards::require_retained_volumes` |
-//! | a new pod would start without the data | `guards::require_lasting_data`, or the step becomes destructive |
-//! | a new pod refers to a missing object | `guards::ReferenceGuard` |
-//! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
-//! | Argo CD, Flux or the operator would undo the steps | the engine suspends them, based on each call's [`Effect`](crate::kube::op::Effect) |
-//! | the release is protected | the engine asks for its name at a terminal before any destructive step |
+//! - `restore`
+//! - `reinstall`
+//! - `recovery`
+//! - `deploy`
+//! - `lifecycle`
+//! - `backup`
+//! - `profile_file`
+//! - `credentials`
+//! - `definitions`
+//! - `expose`
+//! - `helm_release`
+//! - `brokers`
 
-mod guards;
-mod kubectl;
-mod majorities;
-pub(crate) mod offline;
-pub(crate) mod removal;
-pub(crate) mod roll;
-pub(crate) mod shutdown;
-pub(crate) mod start;
-pub(crate) mod statefulset;
-pub(crate) mod volumes;
+pub mod backup;
+pub mod brokers;
+pub mod credentials;
+pub mod definitions;
+pub mod deploy;
+pub mod expose;
+pub mod helm_release;
+pub mod lifecycle;
+pub mod profile_file;
+pub mod recovery;
+pub mod reinstall;
+pub mod restore;

@@ -29,7 +29,6 @@ pub(crate) use validate::values::remove;
 pub mod backup;
 mod broker_settings;
 pub(crate) mod default_queue_type;
-pub mod definitions;
 pub mod discovered;
 pub(crate) mod errors;
 pub mod exemptions;
@@ -48,5 +47,4 @@ pub mod spec;
 #[cfg(test)]
 mod tests;
 pub mod tls;
-pub mod translate;
 mod validate;

@@ -1,7 +1,7 @@
 //! The journal, which anyone who may write a ConfigMap can forge.
 
 use mqctl::kube::target::Target;
-use mqctl::release::journal::StoredJournal;
+use mqctl::live::journal::StoredJournal;
 use serde_json::json;
 
 use crate::readers::Reader;

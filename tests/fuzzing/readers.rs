@@ -4,8 +4,8 @@ use std::path::Path;
 
 use mqctl::commands::logs::lines::{Cursor, Line, LogFilter, PodLog};
 use mqctl::kube::{kubectl, objects, permissions};
-use mqctl::release::external_service::ExternalAddress;
-use mqctl::release::state::{BrokerPod, BrokerSet};
+use mqctl::live::state::external_service::ExternalAddress;
+use mqctl::live::state::{BrokerPod, BrokerSet};
 use mqctl::system::process::CommandOutput;
 use mqctl::{chart, helm, profile, rabbitmq};
 

@@ -2,9 +2,9 @@
 
 use std::path::{Component, Path};
 
-use mqctl::commands::backup::manifest::Manifest;
 use mqctl::kube::kubectl;
-use mqctl::release::discovery::Workloads;
+use mqctl::live::discovery::Workloads;
+use mqctl::operations::backup::manifest::Manifest;
 use mqctl::system::process::CommandOutput;
 use serde_json::{Value, json};
 

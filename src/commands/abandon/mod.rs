@@ -3,22 +3,23 @@
 use anyhow::Result;
 use clap::Args;
 
-use crate::commands::deploy::steps::repair_record;
-use crate::commands::{backup, credentials, recover};
+use crate::commands::recover;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::helm::HelmRelease;
-use crate::profile::Release;
-use crate::rabbitmq::{self, BrokerStatus};
-use crate::release::journal::Problem;
-use crate::release::live::Live;
-use crate::release::observe::{
+use crate::live::journal::Problem;
+use crate::live::observe::permissions::{ABANDON_PERMISSIONS, LEASE_PERMISSIONS, STOP_PERMISSIONS};
+use crate::live::observe::{
     StateQuery, require_permissions_for, require_permissions_in, require_readable_journal,
 };
-use crate::release::permissions::{ABANDON_PERMISSIONS, LEASE_PERMISSIONS, STOP_PERMISSIONS};
-use crate::release::{self, discovery, helm_records};
+use crate::live::state::helm_records;
+use crate::live::{self, Live, discovery};
+use crate::operations::helm_release::repair_record;
+use crate::operations::{backup, credentials, restore};
+use crate::profile::Release;
+use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::secret::SecretStore;
 
 mod planner;
@@ -76,7 +77,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         Some(OperationKind::Install) => live.journal.replaced.is_some(),
         _ => false,
     };
-    if is_restoring && let Some(exit_code) = backup::restore::abandon::run(context, &release)? {
+    if is_restoring && let Some(exit_code) = restore::abandon::run(context, &release)? {
         return Ok(exit_code);
     }
 
@@ -136,7 +137,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     // A restore that has ended with missing messages can still be undone.
     if plan.steps.is_empty()
         && live.journal.replaced.is_some()
-        && let Some(exit_code) = backup::restore::abandon::run(context, &release)?
+        && let Some(exit_code) = restore::abandon::run(context, &release)?
     {
         return Ok(exit_code);
     }
@@ -145,7 +146,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     // A login needs the password. The other steps must work even if the profile's is wrong.
     let mut secrets = live.secret.take().unwrap_or_default();
     if !live.secret_annotations.exists && planner::restarts_brokers(&live) {
-        secrets = release::credentials::local(context, &release.profile)?.secrets;
+        secrets = live::credentials::local(context, &release.profile)?.secrets;
     }
     context.run_plan(&plan, &mut secrets)
 }

@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use crate::commands::deploy::steps::pending_release;
-use crate::commands::lifecycle::stop;
 use crate::context::operation::OperationKind;
 use crate::engine::lease::WaitForHolderToStop;
 use crate::engine::{Condition, LeaseRequest, Plan, Step};
 use crate::error::Failure;
 use crate::helm::HelmRelease;
-use crate::operations::{roll, start, statefulset};
+use crate::live::Live;
+use crate::live::journal::{Journal, Problem};
+use crate::live::state::Baseline;
+use crate::operations::brokers::{roll, start, statefulset};
+use crate::operations::helm_release::pending;
+use crate::operations::lifecycle::stop;
 use crate::profile::Release;
 use crate::rabbitmq::membership::{self, Placement};
 use crate::rabbitmq::{BrokerStatus, pod_of};
-use crate::release::journal::{Journal, Problem};
-use crate::release::live::Live;
-use crate::release::state::Baseline;
 use crate::text::{Text, mqctl, text};
 
 /// Plans to take the Lease from a process that may still be running an operation.
@@ -70,13 +70,13 @@ pub(super) fn undo(
     statuses: &[(String, BrokerStatus)],
     timeout: Duration,
 ) -> Result<Plan, Failure> {
-    let mut repairs = Vec::from_iter(pending_release::clear(live, false)?);
+    let mut repairs = Vec::from_iter(pending::clear(live, false)?);
     if !is_being_uninstalled(live) {
         repairs.extend(restore_stateful_set(live));
         repairs.extend(bring_back_stopped_brokers(live, statuses));
 
         // If the brokers can't start, `next_steps` leads to the command that says why.
-        match restarts_brokers(live).then(|| stop::planner::start(live, timeout)) {
+        match restarts_brokers(live).then(|| stop::start(live, timeout)) {
             Some(Ok(start)) => repairs.extend(start.steps),
             _ if live.operation().is_some() => repairs.extend(start::withdraw_announcement(live)),
             _ => {}

@@ -6,12 +6,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::RepositoryArgs;
-use super::repository::{Backup, Entry};
-use super::retention::Protection;
-use crate::commands::doctor::snapshot::duration;
 use crate::context::Context;
+use crate::diagnosis::snapshot::duration;
 use crate::error::exit_code::ExitCode;
-use crate::release::state::backup::BackupId;
+use crate::live::state::backup::BackupId;
+use crate::operations::backup::repository::{Backup, Entry};
+use crate::operations::backup::retention::Protection;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, format_number};
 use crate::text::mqctl;

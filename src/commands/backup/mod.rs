@@ -13,28 +13,16 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::live::discovery;
+use crate::operations::backup::repository::Repository;
 use crate::profile::backup::Location;
 use crate::profile::{self, Release, draft};
-use crate::release::discovery;
 use crate::text::Text;
-use repository::Repository;
 
-mod archive;
-mod attachments;
-mod balance;
-pub(crate) mod counts;
 pub(crate) mod create;
-mod delays;
 mod list;
-pub mod manifest;
-pub(crate) mod move_volumes;
-pub(crate) mod offer;
-mod repository;
 pub(crate) mod restore;
-mod retention;
-pub(crate) mod schedule;
 pub(crate) mod verify;
-mod volumes;
 
 /// Back up and restore the brokers with their messages
 ///
@@ -137,7 +125,7 @@ impl RepositoryArgs {
     }
 
     /// The flag for hints.
-    fn flag(&self) -> Vec<&str> {
+    pub(crate) fn flag(&self) -> Vec<&str> {
         self.repository.iter().flat_map(|location| ["--repository", location]).collect()
     }
 }

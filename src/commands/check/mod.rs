@@ -3,25 +3,24 @@
 use anyhow::Result;
 use clap::Args;
 
-use super::deploy::preconditions;
-use super::init::install_options::{self, InstallOptions};
-use super::inspect;
-use super::inspect::page::ObjectSource;
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::kube::{kubectl, permissions};
-use crate::profile::{self, Release, draft};
-use crate::release::live::Live;
-use crate::release::observe::{self, StateQuery};
-use crate::release::permissions::{
+use crate::live::Live;
+use crate::live::install_options::{self, InstallOptions};
+use crate::live::observe::permissions::{
     EXPOSE_PERMISSIONS, INSTALL_PERMISSIONS, LEASE_PERMISSIONS, install_permissions,
 };
-use crate::release::preview;
-use crate::release::references::{self, Planned};
-use crate::release::state::{ClusterState, Existence};
+use crate::live::observe::{self, StateQuery};
+use crate::live::preview;
+use crate::live::preview::profile_objects::{self, ObjectSource};
+use crate::live::references::{self, Planned};
+use crate::live::state::{ClusterState, Existence};
+use crate::operations::deploy::preconditions;
+use crate::profile::{self, Release, draft};
 use crate::system::secret::SecretStore;
 use crate::text::{Text, mqctl, text};
 use crate::ui::output;
@@ -126,7 +125,7 @@ fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str,
     };
     context.stop_if_interrupted()?;
 
-    let rendered = inspect::render_objects(context, release, &state)?;
+    let rendered = profile_objects::render_objects(context, release, &state)?;
     Ok(vec![
         ("tools", check_tools(&options)),
         ("namespace", namespace),

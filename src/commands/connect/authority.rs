@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use anyhow::Result;
 
 use crate::context::Context;
-use crate::kube::objects::SecretObject;
-use crate::kube::{kubectl, objects};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, SecretObject};
+use crate::live::credentials::tls_secret::TlsSecret;
+use crate::live::state::BrokerPod;
 use crate::profile::Release;
-use crate::release::state::BrokerPod;
-use crate::release::tls_secret::TlsSecret;
 use crate::system::atomic_file::{self, Readers};
 use crate::system::digest;
 use crate::system::secret::SecretStore;

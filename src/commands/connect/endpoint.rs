@@ -5,10 +5,10 @@ use zeroize::Zeroizing;
 
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::ServicePort;
+use crate::live::state::BrokerPod;
 use crate::profile::Release;
 use crate::profile::exposure::ExposedPort;
 use crate::rabbitmq::uri::percent_encode;
-use crate::release::state::BrokerPod;
 use crate::system::network::LocalPort;
 use crate::system::secret::Secret;
 

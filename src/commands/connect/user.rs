@@ -5,10 +5,10 @@ use anyhow::Result;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::SecretObject;
+use crate::live::observe::fetch_object;
+use crate::live::state::ClusterState;
 use crate::profile::{Release, parse, record};
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource};
-use crate::release::observe::fetch_object;
-use crate::release::state::ClusterState;
 use crate::system::secret::Secret;
 use crate::text::mqctl;
 

@@ -2,13 +2,13 @@
 
 use anyhow::Result;
 
-use super::copies::{self, PasswordCopy};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::live::credentials::compare::{self, CredentialView};
+use crate::live::credentials::{ResolvedCredentials, broker_check};
+use crate::live::state::{COPIES_ANNOTATION, ClusterState};
+use crate::operations::credentials::copies::{self, PasswordCopy};
 use crate::profile::Release;
-use crate::release::credentials::compare::{self, CredentialView};
-use crate::release::credentials::{ResolvedCredentials, broker_check};
-use crate::release::state::{COPIES_ANNOTATION, ClusterState};
 use crate::system::secret::SecretKind;
 use crate::ui::output;
 

@@ -10,11 +10,7 @@ use rotate::RotateArgs;
 use show::ShowArgs;
 
 pub mod adopt;
-pub mod certificate;
 mod comparison;
-pub mod copies;
-pub(crate) mod credentials_secret;
-mod retire_secrets;
 pub mod rotate;
 pub(crate) mod show;
 

@@ -1,21 +1,18 @@
 //! `mqctl credentials show NAME`
 
-use std::io::IsTerminal as _;
-
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::certificate::Certificates;
 use super::comparison::{self, Comparison};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::credentials::{self, compare, require_terminal};
+use crate::live::observe::StateQuery;
+use crate::operations::credentials::certificate::Certificates;
 use crate::profile::{Profile, Release};
-use crate::release::credentials::{self, compare};
-use crate::release::live::Live;
-use crate::release::observe::StateQuery;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::text::{mqctl, text};
 use crate::ui::output;
@@ -99,15 +96,6 @@ pub(crate) fn run(args: &ShowArgs, context: &Context) -> Result<ExitCode> {
         output::print_status(text!["no Secret and no broker to compare with: ", install]);
     }
     Ok(comparison.map_or(ExitCode::Success, |comparison| comparison.conclude(&release)))
-}
-
-/// Keeps `--reveal` from writing secrets into a log or a file by accident.
-pub(crate) fn require_terminal() -> Result<()> {
-    if std::io::stdout().is_terminal() {
-        return Ok(());
-    }
-    let message = "stdout is not a terminal, so no secret is printed";
-    Err(Failure::new(ErrorKind::Usage, message).hint("print it anyway: add --force").into())
 }
 
 impl CredentialsReport<'_> {

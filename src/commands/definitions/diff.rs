@@ -6,17 +6,16 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::backup;
 use crate::context::Context;
+use crate::definitions::changes::{self, Change, ChangeKind};
+use crate::definitions::content::read_document;
+use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsFile};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::profile::definitions::changes::{self, Change, ChangeKind};
-use crate::profile::definitions::content::read_document;
-use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile};
-use crate::release::discovery;
-use crate::release::live::Live;
-use crate::release::observe::StateQuery;
-use crate::release::refusals::require_ready_pod;
+use crate::live::observe::StateQuery;
+use crate::live::refusals::require_ready_pod;
+use crate::live::{Live, discovery};
+use crate::operations::definitions::backup;
 use crate::text::{mqctl, shell};
 use crate::ui::output;
 use crate::ui::page::Page;
@@ -90,7 +89,7 @@ fn compare_brokers(args: &DiffArgs, context: &Context) -> Result<Comparison> {
     let release = discovery::load(context, args.name.as_deref())?;
     let file = match &args.file {
         Some(file) => file.clone(),
-        None => super::profile_file(&release.profile)?,
+        None => crate::operations::definitions::profile_file(&release.profile)?,
     };
     let desired = DefinitionsFile::new(file.clone(), &release.profile).read()?;
 

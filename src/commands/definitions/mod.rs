@@ -9,37 +9,30 @@ use serde_json::json;
 
 use crate::context::Context;
 use crate::context::operation::OperationKind;
+use crate::definitions::{
+    CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile,
+};
 use crate::engine::{Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
+use crate::live::observe::permissions::IMPORT_PERMISSIONS;
+use crate::live::observe::{StateQuery, require_permissions};
+use crate::live::refusals::require_ready_pod;
+use crate::live::state::{ClusterState, Unfinished};
+use crate::live::{Live, discovery};
+use crate::operations::definitions::import::{self, RestoreInput};
+use crate::operations::definitions::{backup, compare, profile_file, tasks};
 use crate::profile::default_queue_type::DefaultQueueType;
-use crate::profile::definitions::{
-    CheckedDefinitions, Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile,
-};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, QueueState};
-use crate::release::discovery;
-use crate::release::live::Live;
-use crate::release::observe::{StateQuery, require_permissions};
-use crate::release::permissions::IMPORT_PERMISSIONS;
-use crate::release::refusals::require_ready_pod;
-use crate::release::state::{ClusterState, Unfinished};
 use crate::system::secret::SecretStore;
 use crate::system::units::named;
-use crate::text::{Text, mqctl};
+use crate::text::Text;
 use crate::ui::output;
 use diff::DiffArgs;
-use import::RestoreInput;
 
-pub(crate) mod backup;
-pub(crate) mod backup_folder;
 mod diff;
-pub(crate) mod export_first;
-pub(crate) mod import;
-pub(crate) mod pending;
-mod prune;
-pub(crate) mod tasks;
 
 /// Back up, restore, compare and sync users, queues and policies
 ///
@@ -258,21 +251,6 @@ fn run_import(
     Ok(outcome)
 }
 
-/// The file that `definitions` names in the profile.
-fn profile_file(profile: &Profile) -> Result<PathBuf, Failure> {
-    if let Some(file) = &profile.definitions {
-        return Ok(file.clone());
-    }
-
-    let Profile { name, path, .. } = profile;
-    let message = format!("`{}` has no `definitions`", path.display());
-    let setting = Text::setting(format!("definitions: {name}.definitions.json"));
-    let export = mqctl!["definitions", "export", name, "--file", "PATH"];
-    Err(Failure::before_changes(ErrorKind::InvalidProfile, message)
-        .hint(setting.comment("in the profile"))
-        .hint(export.comment("creates such a file")))
-}
-
 /// Returns the plan and its exit code, which is 3 if the file has queues or exchanges that no
 /// import can change.
 fn prepare_import(
@@ -291,7 +269,7 @@ fn prepare_import(
     let timeout = context.timeout_or(profile.timeouts.boot);
     let (state, pod, exported) = fetch_when_ready(context, release, timeout)?;
     let release = state.release();
-    let diff = pending::compare(context, target, &pod, &checked.content, &exported)?;
+    let diff = compare::compare(context, target, &pod, &checked.content, &exported)?;
 
     let pruning = match on_surplus {
         OnSurplus::Ignore => None,
@@ -301,7 +279,7 @@ fn prepare_import(
         }
         OnSurplus::Delete => {
             let surplus = checked.content.surplus(&exported, profile);
-            pending::fetch_pruning(context, target, &pod, surplus, &checked.content, &exported)?
+            compare::fetch_pruning(context, target, &pod, surplus, &checked.content, &exported)?
         }
     };
     // An export can have many megabytes.

@@ -3,15 +3,15 @@
 use anyhow::Result;
 use serde_json::json;
 
-use super::collect::{DoctorInput, examine};
 use super::page::{CodeFilter, Diagnosis};
-use super::snapshot::Snapshot;
 use super::{DoctorArgs, exit_code};
 use crate::context::Context;
+use crate::diagnosis::collect::{DoctorInput, examine};
+use crate::diagnosis::snapshot::Snapshot;
 use crate::error::exit_code::ExitCode;
-use crate::release::credentials;
-use crate::release::discovery::{self, Workload};
-use crate::release::verdict::{self, FailedRead};
+use crate::live::credentials;
+use crate::live::discovery::{self, Workload};
+use crate::live::failed_read::{self, FailedRead};
 use crate::system::units::count;
 use crate::ui::output;
 
@@ -62,7 +62,7 @@ pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> 
     } else {
         let unhealthy = codes.iter().filter(|code| **code == ExitCode::ErrorsFound).count();
         let releases = count(workloads.all.len(), "release");
-        let mut page = verdict::page(&failed);
+        let mut page = failed_read::page(&failed);
         page.line(format!("{releases} in {}, {unhealthy} unhealthy", workloads.scope()));
         output::print_result(page);
     }

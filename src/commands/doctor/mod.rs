@@ -11,36 +11,23 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 
 use crate::context::Context;
+use crate::diagnosis::causes::Severity;
+use crate::diagnosis::collect::{DoctorInput, examine};
+use crate::diagnosis::snapshot::Snapshot;
+use crate::diagnosis::unknown::unknown;
+use crate::diagnosis::verdict::Verdict;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
+use crate::live::preview::chart_match;
+use crate::live::{credentials, discovery};
 use crate::profile::Release;
-use crate::release::verdict::Verdict;
-use crate::release::{chart_match, credentials, discovery};
 use crate::system::clock;
 use crate::ui::output;
-use collect::{DoctorInput, examine};
-use finding::Severity;
 use page::{CodeFilter, Diagnosis};
-use snapshot::Snapshot;
-use unknown::unknown;
 
 mod all_releases;
 pub(crate) mod bundle;
-mod collect;
-mod failure;
-pub mod finding;
-mod long_log;
 pub mod page;
-pub mod probe_failure;
-pub mod probe_script;
-pub mod read_brokers;
-mod remedy;
-pub mod rules;
-pub mod snapshot;
-pub(crate) mod unknown;
-pub(crate) mod unread;
-mod user_logins;
-mod without_profile;
 
 /// The pause between two examinations. Each of them starts a VM in every broker's container.
 const PAUSE: Duration = Duration::from_secs(5);

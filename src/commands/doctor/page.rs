@@ -3,15 +3,16 @@
 use serde_json::{Value, json};
 use strum::VariantArray as _;
 
-use super::finding::{Finding, FindingGroup, Layer, Severity, group_by_cause};
-use super::rules::{RULES, findings};
-use super::snapshot::{BrokerSnapshot, Snapshot};
+use crate::diagnosis::causes::{Finding, FindingGroup, Layer, Severity, group_by_cause};
+use crate::diagnosis::rules::{RULES, findings};
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
+use crate::diagnosis::verdict::Verdict;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
+use crate::live::applications::NO_STATISTICS;
+use crate::live::failed_read;
+use crate::live::state::PodState;
 use crate::rabbitmq::{BrokerStatus, not_tested};
-use crate::release::applications::NO_STATISTICS;
-use crate::release::state::PodState;
-use crate::release::verdict::{self, Verdict};
 use crate::system::units::count;
 use crate::text::printable::one_line;
 use crate::text::{Style, Text, mqctl, text};
@@ -96,7 +97,7 @@ impl<'a> Diagnosis<'a> {
         add_gaps(&mut page, &gaps);
 
         page.lines(self.notes());
-        page.append(verdict::page(&self.snapshot.failed_reads));
+        page.append(failed_read::page(&self.snapshot.failed_reads));
 
         let has_errors = self.highest_severity() == Some(Severity::Error);
         if self.verdict == Verdict::Unhealthy && !has_errors && !self.snapshot.problems.is_empty() {
@@ -110,7 +111,7 @@ impl<'a> Diagnosis<'a> {
         let unchecked: Vec<Layer> = self.gaps().into_iter().map(|(layer, _)| layer).collect();
 
         let mut notes = self.notes();
-        let failed_reads = verdict::page(&self.snapshot.failed_reads).to_string();
+        let failed_reads = failed_read::page(&self.snapshot.failed_reads).to_string();
         notes.extend(failed_reads.lines().map(str::to_owned));
 
         let mut brokers = Vec::new();

@@ -3,8 +3,8 @@
 
 use std::collections::HashSet;
 
+use crate::diagnosis::catalog::{MESSAGES, Match, Origin};
 use crate::rabbitmq::log::{events, trusted};
-use crate::release::catalogue::{MESSAGES, Match, Origin};
 
 /// Returns the known failures in the text, the most likely cause first.
 pub(super) fn find(text: &str) -> Vec<Match> {

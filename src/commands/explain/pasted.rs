@@ -10,10 +10,10 @@ use serde_json::json;
 
 use super::known_failures;
 use crate::context::Context;
+use crate::diagnosis::catalog::{Match, Origin, Subject};
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::rabbitmq::log::events;
-use crate::release::catalogue::{Match, Origin, Subject};
 use crate::system::character_codes;
 use crate::system::secret::detector::contains_secret;
 use crate::text::{Style, Text, mqctl, text};

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::Export;
 use super::source::{Destination, Source};
+use crate::diagnosis::drift::exposure::{self, ExposeInput};
+use crate::live::state::ClusterState;
 use crate::profile::Release;
-use crate::release::drift::exposure::{self, ExposeInput};
-use crate::release::state::ClusterState;
 use crate::system::yaml;
 
 const FLUX_INTERVAL: &str = "10m";

@@ -5,17 +5,17 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::deploy::release_change;
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::live::Live;
+use crate::live::observe::StateQuery;
+use crate::live::preview::render;
+use crate::live::state::ClusterState;
+use crate::live::state::volume_settings::{self, INITIAL_QUEUE_TYPE};
 use crate::profile::Release;
-use crate::release::live::Live;
-use crate::release::observe::StateQuery;
-use crate::release::state::ClusterState;
-use crate::release::volume_settings::{self, INITIAL_QUEUE_TYPE};
 use crate::system::process::Program;
 use crate::ui::output;
 use rendering::Rendering;
@@ -113,10 +113,8 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     } else {
         Some(read_cluster(context, &release).map_err(with_offline_hint)?)
     };
-    let mut values = release_change::chart_values(
-        &release.profile,
-        state.as_ref().unwrap_or(&ClusterState::default()),
-    );
+    let mut values =
+        render::chart_values(&release.profile, state.as_ref().unwrap_or(&ClusterState::default()));
     let rendering = Rendering::fetch(context, &release, state.as_ref(), &values)?;
 
     // Argo CD and kubectl cannot look up the volumes. The other tools can, which is better than a

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::Export;
 use super::source::Destination;
-use crate::release::volume_settings::INITIAL_QUEUE_TYPE;
+use crate::live::state::volume_settings::INITIAL_QUEUE_TYPE;
 use crate::system::secret::{KEYS, SecretKind};
 use crate::text::{Text, mqctl, text};
 use crate::ui::page::Page;

@@ -5,15 +5,15 @@ use anyhow::Result;
 use serde_json::Value;
 
 use crate::context::Context;
+use crate::diagnosis::lint;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::helm::manifest_diff::object_name;
 use crate::kube::kubectl::{self, Versions};
+use crate::live::preview::render::template_call;
+use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
-use crate::release::lint;
-use crate::release::render::template_call;
-use crate::release::state::ClusterState;
 use crate::system::process::CommandSpec;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;

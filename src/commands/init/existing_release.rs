@@ -10,8 +10,8 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
+use crate::live::discovery::Workloads;
 use crate::profile::draft::{InitAnswers, InitField};
-use crate::release::discovery::Workloads;
 use crate::text::mqctl;
 use crate::ui::output;
 

@@ -10,24 +10,21 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
+use crate::live::install_options::{self, InstallOptions};
+use crate::live::observe::StateQuery;
+use crate::live::observe::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
+use crate::live::state::ClusterState;
+use crate::live::{Live, credentials};
+use crate::operations::profile_file::create::{self, InitInput, read_files};
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::existing::{self, ExistingFile};
 use crate::profile::{self, InvalidProfile, Release};
-use crate::release::credentials;
-use crate::release::live::Live;
-use crate::release::observe::StateQuery;
-use crate::release::permissions::{INIT_PERMISSIONS, INSTALL_PERMISSIONS};
-use crate::release::state::ClusterState;
 use crate::system::units::ReleaseName;
-use crate::system::{git, yaml};
+use crate::system::yaml;
 use crate::text::mqctl;
-use install_options::InstallOptions;
-use planner::{Files, InitInput};
 
 mod existing_release;
-pub mod install_options;
-pub mod planner;
 mod questions;
 pub mod take_over;
 
@@ -170,7 +167,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     let local = credentials::local(context, profile)?;
     let mut credentials = credentials::check_against_cluster(local, profile, &mut state)?;
 
-    let plan = planner::init(&InitInput {
+    let plan = create::init(&InitInput {
         files: read_files(&draft, may_replace(args, context))?,
         release: &release,
         credentials: &credentials,
@@ -182,14 +179,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     context.run_plan(&plan, &mut credentials.secrets)
 }
 
-/// Reads what exists at the path of a new profile, and the `.gitignore` beside it.
-pub(crate) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<Files<'_>> {
-    let existing = existing::compare(draft)?;
-    let ignore = git::missing_gitignore_rule(&planner::ignore_file(&draft.profile.path))?;
-    Ok(Files { draft, existing, ignore, may_replace })
-}
-
-fn may_replace(args: &InitArgs, context: &Context) -> bool {
+pub(crate) fn may_replace(args: &InitArgs, context: &Context) -> bool {
     context.may_ask() || args.replace || context.globals.dry_run
 }
 
@@ -255,7 +245,7 @@ fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result
     Ok(answers)
 }
 
-fn draft(answers: &InitAnswers, path: &Path) -> Result<ProfileDraft> {
+pub(crate) fn draft(answers: &InitAnswers, path: &Path) -> Result<ProfileDraft> {
     answers
         .draft(path, &chart::lookup::lookup_offline)
         .map_err(|error| invalid_options(&error).into())

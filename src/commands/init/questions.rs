@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 
-use super::install_options::InstallOptions;
 use super::take_over::helm_release::ReleaseSnapshot;
 use crate::context::Context;
+use crate::live::install_options::InstallOptions;
 use crate::profile::draft::{InitAnswers, InitField};
 use crate::profile::even_replicas_warning;
 use crate::system::units::ReleaseName;

@@ -3,21 +3,15 @@
 use anyhow::Result;
 use clap::Args;
 
-use crate::chart::ChartRef;
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::error::{ErrorKind, Failure};
-use crate::helm::{self, hooks};
-use crate::kube::{kubectl, objects};
-use crate::profile::{self, Profile, Release};
-use crate::release::render::render_chart;
-use crate::release::state::ClusterState;
-use crate::system::process::Program;
-use crate::system::{secrets_file, yaml};
-use crate::text::{Command, mqctl};
+use crate::live::preview::profile_objects::{ObjectSource, refusal, render_objects};
+use crate::live::state::ClusterState;
+use crate::profile;
+use crate::system::secrets_file;
 use crate::ui::output;
-use page::{Inspection, ObjectSource, TargetOverrides};
+use page::{Inspection, TargetOverrides};
 
 mod fields;
 pub(crate) mod page;
@@ -65,45 +59,4 @@ pub(crate) fn run(args: &InspectArgs, context: &Context) -> Result<ExitCode> {
         ObjectSource::Refused(reason) => Err(refusal(&reason, profile).into()),
         _ => Ok(ExitCode::Success),
     }
-}
-
-/// Renders the objects with `helm template`, which needs no cluster. Without Helm, only the names
-/// are known.
-pub(super) fn render_objects(
-    context: &Context,
-    release: &Release,
-    state: &ClusterState,
-) -> Result<ObjectSource> {
-    if context.tools.require_installed(&Program::Helm).is_err() {
-        return Ok(ObjectSource::ByNames);
-    }
-    if let ChartRef::External(chart) = &release.profile.chart
-        && let Some(reason) = &chart.metadata_error
-    {
-        return Ok(ObjectSource::Unreached(reason.clone()));
-    }
-
-    let reply = render_chart(&context.tools, &context.cache()?, release, state)?;
-    if !reply.success() {
-        let failure = kubectl::from_output("helm template", &reply);
-        return Ok(ObjectSource::Refused(failure.to_string()));
-    }
-
-    // Only `helm test` creates the objects of test hooks.
-    let mut rendered = yaml::parse_documents(&reply.stdout);
-    rendered.retain(|object| objects::annotation(object, hooks::ANNOTATION) != Some("test"));
-    Ok(ObjectSource::ByHelm(rendered))
-}
-
-fn refusal(reason: &str, profile: &Profile) -> Failure {
-    let show_values = match &profile.chart {
-        ChartRef::Builtin => mqctl!["chart", "values"].offline(),
-        ChartRef::External(chart) => {
-            Command::new(["helm"]).args(helm::show("values", &chart.source()).args)
-        }
-    };
-
-    let text = format!("{}: the chart rejects these settings: {reason}", profile.path.display());
-    Failure::new(ErrorKind::InvalidProfile, text)
-        .hint(show_values.comment("lists the possible `values`"))
 }

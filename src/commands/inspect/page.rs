@@ -4,11 +4,11 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::chart::{self, ChartRef};
+use crate::diagnosis::lint::{self, LintWarning};
 use crate::kube::objects;
-use crate::profile::Layers;
+use crate::live::preview::profile_objects::ObjectSource;
 use crate::profile::helm::overrides;
-use crate::profile::{Profile, Release};
-use crate::release::lint::{self, LintWarning};
+use crate::profile::{Layers, Profile, Release};
 use crate::system::secret::{self, SecretStore};
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
@@ -29,17 +29,6 @@ pub(super) struct Inspection<'a> {
 pub(super) struct TargetOverrides {
     pub(super) context: bool,
     pub(super) namespace: bool,
-}
-
-/// The objects of the release, and where mqctl got them from.
-pub(crate) enum ObjectSource {
-    ByHelm(Vec<Value>),
-    /// Helm is not on PATH.
-    ByNames,
-    /// Helm could not read the chart, for this reason.
-    Unreached(String),
-    /// Helm refused to render the chart, with this error.
-    Refused(String),
 }
 
 #[derive(Serialize)]

@@ -9,10 +9,10 @@ use crate::chart::EmbeddedChart;
 use crate::chart::lookup::LookupPolicy;
 use crate::commands::status;
 use crate::context::Context;
+use crate::diagnosis::verdict::Verdict;
 use crate::kube::target::INSTANCE;
-use crate::release::discovery::{self, Workload};
-use crate::release::state::pod::image_parts;
-use crate::release::verdict::Verdict;
+use crate::live::discovery::{self, Workload};
+use crate::live::state::pod::image_parts;
 use crate::text::Command;
 
 /// A profile on this computer, and the release that it describes.

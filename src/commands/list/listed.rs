@@ -8,8 +8,8 @@ use serde::Deserialize;
 use crate::kube::kubectl;
 use crate::kube::objects::{Owner, rabbitmq_cluster};
 use crate::kube::target::{INSTANCE, Target};
-use crate::release::discovery::Workloads;
-use crate::release::verdict::FailedRead;
+use crate::live::discovery::Workloads;
+use crate::live::failed_read::FailedRead;
 use crate::system::process::{CommandOutput, CommandSpec};
 
 /// These show releases without a StatefulSet.

@@ -7,14 +7,13 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::status::watch::{Frame, watch};
+use crate::commands::options::watch::{Frame, watch};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
-use crate::profile;
-use crate::profile::draft;
-use crate::release::discovery::Workloads;
-use crate::release::verdict::{self, FailedRead};
+use crate::live::discovery::Workloads;
+use crate::live::failed_read::{self, FailedRead};
+use crate::profile::{self, draft};
 use crate::system::process::{CommandOutput, CommandSpec, Program};
 use crate::system::secret::SecretStore;
 use crate::text::{Style, mqctl, text};
@@ -227,7 +226,7 @@ impl ReleaseList<'_> {
             page.labeled(Style::Label, "next:", mqctl!["check"]);
         }
 
-        page.append(verdict::page(&self.failed));
+        page.append(failed_read::page(&self.failed));
         page
     }
 

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use super::OldRelease;
 use super::new_release::new_values;
+use super::translate::Translation;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::profile::Profile;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
-use crate::profile::translate::Translation;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output;
 use crate::ui::page::Page;

@@ -4,14 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
-use super::definitions::{backup, export_first};
-use super::deploy::install;
-use super::deploy::prerequisites::{self, OperatorArgs};
-use super::deploy::release_change::{Operation, OptIns};
-use super::expose::open_users;
-use super::init::read_files;
-use super::lifecycle::delete::{self, DeleteArgs};
-use super::lifecycle::stop;
+use crate::commands::options::operator::OperatorArgs;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
@@ -19,11 +12,16 @@ use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::helm::manifest_diff::{is_kept, object_name};
 use crate::kube::objects;
+use crate::live::state::ClusterState;
+use crate::live::{Live, discovery};
+use crate::operations::definitions::{backup, export_first};
+use crate::operations::deploy::release_change::{Operation, OptIns};
+use crate::operations::deploy::{prepare, prerequisites};
+use crate::operations::expose::open_users;
+use crate::operations::lifecycle::{self, delete, stop};
+use crate::operations::profile_file::create::read_files;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
-use crate::release::discovery;
-use crate::release::live::Live;
-use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
@@ -40,6 +38,7 @@ mod old_release;
 pub mod planner;
 mod queues;
 pub mod transfer;
+pub mod translate;
 mod without_profile;
 
 /// Move a release and its messages to another chart
@@ -174,7 +173,7 @@ fn side_by_side(
         Vec::from_iter(open_users::refuse(context, old.release, &old.state, &["guest"])?)
     };
     let local = new.credentials(context, &mut old)?;
-    let mut installation = install::prepare_for(
+    let mut installation = prepare::prepare_for(
         context,
         &new.release,
         local,
@@ -261,18 +260,16 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
 /// Without a profile, mqctl only stops the brokers. Their Helm release may contain applications.
 fn plan_end(context: &Context, release: &Release) -> Result<(Plan, Live)> {
     if release.profile.discovered.is_none() {
-        let delete =
-            DeleteArgs { name: None, purge: false, everything: false, repair_record: false };
-        return delete::plan(context, release, &delete);
+        return delete::plan(context, release, false, false);
     }
 
-    let state = stop::observe(context, release)?;
+    let state = lifecycle::observe(context, release)?;
     let plan = if state.claims.is_empty() {
         let warning =
             "the old brokers keep running, because they have no volume claims for their data";
         Plan { warnings: vec![warning.into()], ..Plan::new("migrate", release, &state, Vec::new()) }
     } else {
-        stop::plan(context, &state)?
+        stop::plan_stop(context, &state)?
     };
     Ok((plan, state))
 }

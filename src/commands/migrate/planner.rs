@@ -7,21 +7,20 @@ use std::time::Duration;
 
 use super::transfer::{ClusterEndpoint, TransferCheck, TransferStage};
 use crate::chart;
-use crate::commands::definitions::backup::{self, SaveDefinitions};
-use crate::commands::definitions::import;
-use crate::commands::definitions::tasks::VerifyDefinitions;
-use crate::commands::init;
-use crate::commands::init::planner::Files;
+use crate::definitions::queue_types::QueueTypes;
+use crate::definitions::{DefinitionsFile, ImportPurpose};
 use crate::engine::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step};
 use crate::kube::target::{Origin, Target};
+use crate::live::journal::Migration;
+use crate::operations::definitions::backup::{self, SaveDefinitions};
+use crate::operations::definitions::import;
+use crate::operations::definitions::tasks::VerifyDefinitions;
+use crate::operations::profile_file::create::{self, Files};
 use crate::profile::Profile;
-use crate::profile::definitions::queue_types::QueueTypes;
-use crate::profile::definitions::{DefinitionsFile, ImportPurpose};
 use crate::profile::helm::chart_change::LayoutComparison;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::Queue;
 use crate::rabbitmq::shovels;
-use crate::release::journal::Migration;
 use crate::system::units::{count, format_duration, named};
 use crate::text::{Text, mqctl, text};
 
@@ -91,8 +90,8 @@ pub fn migrate(input: MigrationInput<'_>) -> anyhow::Result<Plan> {
     if let Some(files) = &input.files {
         // The `.gitignore` rule comes first. If mqctl is killed after it, the next run still writes
         // the profile. In the other order, the next run would not add the rule any more.
-        preparation.extend(init::planner::write_rule(files));
-        preparation.extend(init::planner::write_profile(files)?);
+        preparation.extend(create::write_rule(files));
+        preparation.extend(create::write_profile(files)?);
     }
     preparation.extend(input.install.steps.iter().cloned());
 

@@ -7,7 +7,6 @@ use crate::error::exit_code::ExitCode;
 use list::ListArgs;
 use schema::SchemaArgs;
 
-pub(crate) mod edit;
 mod list;
 mod schema;
 

@@ -9,14 +9,14 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::json;
 
-use super::sampling::SamplingArgs;
-use crate::commands::status::watch::Frame;
+use crate::commands::options::sampling::SamplingArgs;
+use crate::commands::options::watch::Frame;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::live::applications::Applications;
 use crate::profile::Release;
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::{QueueSelection, QueueTraffic, TrafficQuery};
-use crate::release::applications::Applications;
 use crate::system::units::{count, format_number, format_rate};
 use crate::ui::output::format_age;
 use crate::ui::page::{Page, Table};

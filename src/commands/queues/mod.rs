@@ -11,7 +11,6 @@ mod live_queue;
 mod move_messages;
 mod peek;
 mod purge;
-pub(crate) mod sampling;
 mod selection;
 mod show;
 

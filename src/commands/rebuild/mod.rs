@@ -6,30 +6,26 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 
-use super::definitions::backup_folder::BackupFolder;
-use super::definitions::export_first::Exporter;
-use super::deploy::install::{self, PreparedPlan};
-use super::deploy::prerequisites;
-use super::deploy::release_change::{Operation, OptIns};
-use super::deploy::steps::pending_release;
 use crate::chart::lookup::LookupPolicy;
-use crate::commands::backup::offer;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::live::Live;
+use crate::live::credentials::{self, ResolvedCredentials, broker_check};
+use crate::live::journal::{self, Rebuild};
+use crate::live::preview::quota;
+use crate::operations::backup::offer;
+use crate::operations::definitions::backup_folder::BackupFolder;
+use crate::operations::definitions::export_first::Exporter;
+use crate::operations::deploy::prepare::PreparedPlan;
+use crate::operations::reinstall::rebuild::{self, RebuildInput};
+use crate::operations::reinstall::{fetch_release, finish, plan_installation};
 use crate::profile::Release;
 use crate::rabbitmq::inventory::{self, ClusterInventory};
-use crate::release::credentials::{self, ResolvedCredentials, broker_check};
-use crate::release::journal::{self, Rebuild};
-use crate::release::live::Live;
-use crate::release::observe::require_permissions;
-use crate::release::{quota, users};
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::text::Text;
 use crate::text::printable::one_line;
-use planner::RebuildInput;
 use source::SourceInput;
 
-pub mod planner;
 mod source;
 
 /// Replace a cluster with a new one that has the same definitions
@@ -77,30 +73,7 @@ pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
     context.run_plan(&prepared.plan, &mut prepared.found.secrets)
 }
 
-/// Applies what is left of the profile after the main part of a rebuild or a restore.
-pub(crate) fn finish(context: &Context, release: &Release) -> Result<ExitCode> {
-    let local = credentials::local(context, &release.profile)?;
-    let mut state = fetch_release(context, release)?;
-    let credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
-
-    let mut prepared = plan_installation(context, release, state, credentials, false)?;
-    context.run_plan(&prepared.plan, &mut prepared.found.secrets)
-}
-
-/// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and
-/// checks that Helm can delete it.
-pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live> {
-    let opt_ins = OptIns { replaces_release: true, ..OptIns::default() };
-    let state = install::read_to_change(context, release, false, opt_ins)?;
-    require_permissions(&state, &release.target)?;
-
-    planner::require_own_release(&release.profile, &state)?;
-    prerequisites::repair(context, release, &state, OptIns::default())?;
-    pending_release::require_no_running_helm(release, &state, context.now())?;
-    Ok(state)
-}
-
-fn prepare(
+pub(crate) fn prepare(
     args: &RebuildArgs,
     context: &Context,
     release: &Release,
@@ -108,7 +81,7 @@ fn prepare(
     credentials: ResolvedCredentials,
 ) -> Result<PreparedPlan> {
     let interrupted = state.journal.rebuild().cloned();
-    let is_replaced = interrupted.as_ref().is_some_and(|note| planner::is_replaced(&state, note));
+    let is_replaced = interrupted.as_ref().is_some_and(|note| rebuild::is_replaced(&state, note));
 
     // After an interruption, only an old cluster that is still whole has better definitions than
     // the noted backup.
@@ -130,7 +103,7 @@ fn prepare(
     let note = Rebuild {
         old_objects: match interrupted {
             Some(note) if is_replaced => note.old_objects,
-            _ => planner::identities(&state),
+            _ => rebuild::identities(&state),
         },
         queue_type: state.initial_queue_type().map(str::to_owned),
         backup: source
@@ -154,7 +127,7 @@ fn prepare(
         prepared.plan.warnings.extend(exporter.unexported_queues(inventory).map(Text::from));
     }
 
-    prepared.plan = planner::rebuild(RebuildInput {
+    prepared.plan = rebuild::rebuild(RebuildInput {
         release,
         old: old.as_ref(),
         inventory: inventory.as_ref(),
@@ -195,22 +168,4 @@ fn ask_broker(
     let reply = context.tools.run(&inventory::query(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
     Ok(inventory::read(&reply))
-}
-
-pub(crate) fn plan_installation(
-    context: &Context,
-    release: &Release,
-    mut state: Live,
-    credentials: ResolvedCredentials,
-    replaces_release: bool,
-) -> Result<PreparedPlan> {
-    state.users = users::fetch(&context.tools, release, &state)?;
-    // The import may give the profile's `users` old passwords, so the plan writes all of them
-    // afterwards.
-    if let Some(report) = state.users.as_mut().and_then(|users| users.report.as_mut().ok()) {
-        report.existing.clear();
-    }
-
-    let opt_ins = OptIns { replaces_release, ..OptIns::default() };
-    install::plan_change(context, release, &state, credentials, Some(Operation::Install), opt_ins)
 }

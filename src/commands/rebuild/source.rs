@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 
 use super::RebuildArgs;
-use crate::commands::definitions::backup_folder::BackupFolder;
-use crate::commands::definitions::export_first::{Exporter, no_export};
+use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Import};
 use crate::error::{ErrorKind, Failure};
+use crate::live::journal::Rebuild;
+use crate::live::state::ClusterState;
+use crate::operations::definitions::backup_folder::BackupFolder;
+use crate::operations::definitions::export_first::{Exporter, no_export};
 use crate::profile::Release;
-use crate::profile::definitions::{Definitions, DefinitionsDiff, DefinitionsFile, Import};
-use crate::release::journal::Rebuild;
-use crate::release::state::ClusterState;
 use crate::text::mqctl;
 
 /// The definitions to import.

@@ -4,16 +4,16 @@ use anyhow::{Error, Result};
 use clap::{Args, ValueEnum};
 
 use super::outage::Outage;
-use super::planner::start_first::ForceBootMethod;
 use super::selection::{SelectedStrategy, select_requested};
-use super::strategy::{Strategy, StrategyOption, recommended};
 use super::{run_recovery, show_evidence};
 use crate::context::Context;
+use crate::diagnosis::strategy::{Strategy, StrategyOption, recommended};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::release::discovery;
-use crate::release::permissions::RECOVER_PERMISSIONS;
-use crate::release::refusals::require_started;
+use crate::live::discovery;
+use crate::live::observe::permissions::RECOVER_PERMISSIONS;
+use crate::live::refusals::require_started;
+use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::text::mqctl;
 use crate::ui::output;
 

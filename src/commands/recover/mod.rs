@@ -3,21 +3,25 @@
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 
-use super::definitions::export_first;
-use super::deploy::steps::{pending_release, replaced_secrets};
-use crate::commands::backup::offer;
 use crate::context::Context;
+use crate::diagnosis::strategy::{Strategy, StrategyOption, table};
+use crate::diagnosis::verdict::Verdict;
 use crate::engine::{Impact, journal};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
+use crate::live::journal::TimedOutStrategy;
+use crate::live::observe::permissions::RECOVER_PERMISSIONS;
+use crate::live::observe::require_permissions_for;
+use crate::live::refusals::require_started;
+use crate::live::state::Existence;
+use crate::live::{credentials, discovery, preview};
+use crate::operations::backup::offer;
+use crate::operations::definitions::export_first;
+use crate::operations::deploy::steps::replaced_secrets;
+use crate::operations::helm_release::pending;
+use crate::operations::recovery::start_first::ForceBootMethod;
+use crate::operations::recovery::volume_reader;
 use crate::profile::Release;
-use crate::release::journal::TimedOutStrategy;
-use crate::release::observe::require_permissions_for;
-use crate::release::permissions::RECOVER_PERMISSIONS;
-use crate::release::refusals::require_started;
-use crate::release::state::Existence;
-use crate::release::verdict::Verdict;
-use crate::release::{credentials, discovery, preview};
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
@@ -25,22 +29,16 @@ use crate::text::{mqctl, text};
 use crate::ui::output;
 use crate::ui::prompt::Interactivity;
 use outage::Outage;
-use planner::start_first::ForceBootMethod;
 use selection::SelectedStrategy;
-use strategy::{Strategy, StrategyOption, table};
 
-pub mod evidence;
 pub mod force_boot;
 mod outage;
 mod page;
-pub mod planner;
 mod problem;
 mod profile_line;
 pub mod queues;
 mod reason;
 mod selection;
-pub mod strategy;
-mod volume_reader;
 
 /// Recover from a full shutdown or a lost broker, or repair queues
 ///
@@ -326,7 +324,7 @@ fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
     let reply = context.tools.run(&helm::list(&outage.release.target), &SecretStore::default())?;
     outage.state.release = Existence::read(helm::read_list(&reply)?);
 
-    pending_release::require_no_running_helm(&outage.release, &outage.state, context.now())?;
+    pending::require_no_running_helm(&outage.release, &outage.state, context.now())?;
     Ok(())
 }
 

@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::evidence::saved_readings::SavedReadings;
 use super::page::EvidenceReport;
-use super::planner::{self, RecoveryInput, save_evidence};
 use super::selection::SelectedStrategy;
-use super::strategy::{self, Strategy, StrategyOption};
-use super::volume_reader::read_unread_volumes;
 use crate::chart::ChartRef;
-use crate::commands::doctor::read_brokers::{BrokerReadings, ReadRequest, read_brokers};
-use crate::commands::doctor::unknown::unknown;
 use crate::context::Context;
+use crate::diagnosis::evidence::read_brokers::{BrokerReadings, ReadRequest, read_brokers};
+use crate::diagnosis::evidence::saved_readings::SavedReadings;
+use crate::diagnosis::health::ExpectedHealth;
+use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
+use crate::diagnosis::strategy::{self, Strategy, StrategyOption};
+use crate::diagnosis::unknown::unknown;
 use crate::engine::{Plan, lease};
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
@@ -23,21 +23,21 @@ use crate::kube::kubectl::{self, Permission};
 use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSet;
+use crate::live::credentials::{self, UnfinishedRotation};
+use crate::live::failed_read::FailedRead;
+use crate::live::journal::{RecoveryInProgress, TimedOutStrategy};
+use crate::live::observe::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
+use crate::live::observe::{
+    StateQuery, fetch_volume_nodes, require_permissions_in, require_readable_journal,
+};
+use crate::live::preview::chart_match;
+use crate::live::state::{BrokerPod, ClusterState, Existence};
+use crate::live::{Live, discovery};
+use crate::operations::recovery::volume_reader::read_unread_volumes;
+use crate::operations::recovery::{self, RecoveryInput, save_evidence};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::rabbitmq::versions::Series;
-use crate::release::chart_match;
-use crate::release::credentials::UnfinishedRotation;
-use crate::release::health::ExpectedHealth;
-use crate::release::health::fetch::{HealthQuery, HealthReport};
-use crate::release::journal::{RecoveryInProgress, TimedOutStrategy};
-use crate::release::live::Live;
-use crate::release::observe::require_readable_journal;
-use crate::release::observe::{StateQuery, fetch_volume_nodes, require_permissions_in};
-use crate::release::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
-use crate::release::state::{BrokerPod, ClusterState, Existence};
-use crate::release::verdict::FailedRead;
-use crate::release::{credentials, discovery};
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
@@ -275,11 +275,11 @@ impl Outage {
         };
 
         if selected.abandons {
-            planner::abandon::abandon(&input)
+            recovery::abandon::abandon(&input)
         } else if selected.strategy == Strategy::Replace {
-            planner::replace::replace(&input, &self.queues)
+            recovery::replace::replace(&input, &self.queues)
         } else {
-            planner::recover(&input)
+            recovery::recover(&input)
         }
     }
 

@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::evidence::broker_reading::MetadataStore;
-use super::evidence::shutdown_order::{Confidence, ShutdownOrder, StopRecord};
-use super::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource};
 use super::reason::Reason;
+use crate::diagnosis::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder, StopRecord};
+use crate::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::verdict::Verdict;
 use crate::kube::target::Target;
-use crate::release::finding::Finding;
-use crate::release::verdict::{self, FailedRead, Verdict};
+use crate::live::failed_read::{self, FailedRead};
 use crate::text::{Style, Text, text};
 use crate::ui::page::{Page, Table};
 
@@ -67,7 +68,7 @@ impl EvidenceReport<'_> {
             Verdict::Unknown => {
                 let summary = ": no broker is known to have stopped; nothing was changed";
                 page.line(text![headline, summary]);
-                page.append(verdict::page(self.failed));
+                page.append(failed_read::page(self.failed));
             }
             Verdict::Unhealthy if self.evidence.healthy() => {
                 page.line(text![headline, ", although all brokers run"]);

@@ -1,8 +1,8 @@
 //! The sentence with which `recover` begins. It needs no helper pod.
 
-use super::evidence::BrokerEvidence;
 use super::outage::Outage;
-use crate::release::finding::pods_do;
+use crate::diagnosis::evidence::BrokerEvidence;
+use crate::diagnosis::finding::pods_do;
 use crate::text::Style;
 use crate::ui::page::Page;
 

@@ -3,10 +3,9 @@
 
 use anyhow::Result;
 
-use crate::commands::deploy::steps::upgrade::write_profile;
-use crate::commands::profile::edit;
 use crate::context::Context;
 use crate::engine::Plan;
+use crate::operations::profile_file::edit::{self, write_profile};
 use crate::profile::{self, Profile};
 use crate::system::atomic_file;
 use crate::text::{Text, text};

@@ -1,7 +1,7 @@
 //! The reason for the conclusion about an outage: a code for programs, and a sentence for the user.
 
-use super::evidence::shutdown_order::{Confidence, ShutdownOrder};
-use super::evidence::{Conclusion, Evidence, Quorum};
+use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder};
+use crate::diagnosis::evidence::{Conclusion, Evidence, Quorum};
 
 pub(super) struct Reason {
     /// Scripts read the code, so it never changes.

@@ -3,13 +3,15 @@
 use anyhow::Result;
 
 use super::outage::Outage;
-use super::planner::start_first::ForceBootMethod;
-use super::strategy::table::{self, explanation, last_resort, rebuild_hint};
-use super::strategy::{Strategy, StrategyDetails, StrategyOption, evaluate_all, recommended};
 use super::{RecoverArgs, StrategyChoice};
 use crate::context::Context;
+use crate::diagnosis::strategy::table::{self, explanation, last_resort, rebuild_hint};
+use crate::diagnosis::strategy::{
+    Strategy, StrategyDetails, StrategyOption, evaluate_all, recommended,
+};
 use crate::error::{ErrorKind, Failure};
-use crate::release::journal::recovery::RecoveryInProgress;
+use crate::live::journal::recovery::RecoveryInProgress;
+use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::text::{Text, mqctl};
 use crate::ui::output;
 use crate::ui::prompt::{self, Interactivity};

@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::report::StatusReport;
+use crate::diagnosis::drift;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Service;
-use crate::release::drift;
-use crate::release::external_service::ExternalAddress;
-use crate::release::state::{ScaledToZero, Unfinished};
+use crate::live::state::external_service::ExternalAddress;
+use crate::live::state::{ScaledToZero, Unfinished};
 
 impl StatusReport<'_> {
     pub(super) fn to_json(&self) -> Value {

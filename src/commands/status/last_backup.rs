@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::commands::definitions::backup_folder::{Backup, BackupFolder};
 use crate::context::Context;
 use crate::kube::target::Target;
-use crate::release::state::ClusterState;
-use crate::release::state::backup::BackupNote;
+use crate::live::state::ClusterState;
+use crate::live::state::backup::BackupNote;
+use crate::operations::definitions::backup_folder::{Backup, BackupFolder};
 use crate::system::units::count;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output::format_age;

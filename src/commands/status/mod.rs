@@ -4,15 +4,15 @@
 use anyhow::Result;
 use clap::Args;
 
+use crate::commands::options::watch::{Frame, watch};
 use crate::context::Context;
+use crate::diagnosis::verdict::Verdict;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
+use crate::live::{credentials, discovery};
 use crate::profile::Release;
-use crate::release::verdict::Verdict;
-use crate::release::{credentials, discovery};
 use crate::text::{Text, mqctl};
 use report::StatusReport;
-use watch::{Frame, watch};
 
 mod fetch;
 mod json;
@@ -20,7 +20,6 @@ mod last_backup;
 mod page;
 mod queues;
 mod report;
-pub(crate) mod watch;
 
 /// Show the state of a release on one page
 ///

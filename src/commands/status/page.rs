@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use super::report::{Phase, StatusReport};
 use crate::chart::profile_hint;
+use crate::diagnosis::drift::DriftKind;
+use crate::diagnosis::verdict::Verdict;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
+use crate::live::credentials::outdated::Outdated;
+use crate::live::failed_read;
+use crate::live::state::{PodState, external_service};
 use crate::rabbitmq::{self, BrokerStatus};
-use crate::release::credentials::outdated::Outdated;
-use crate::release::drift::DriftKind;
-use crate::release::external_service;
-use crate::release::state::PodState;
-use crate::release::verdict::{self, Verdict};
 use crate::system::units::{count, format_rate};
 use crate::text::printable::one_line;
 use crate::text::{Style, Text, mqctl, text};
@@ -51,7 +51,7 @@ impl StatusReport<'_> {
                 body.blank();
             }
         }
-        body.append(verdict::page(&self.failed));
+        body.append(failed_read::page(&self.failed));
 
         // The page of a stopped or deleted release names its next command already.
         let has_next_command = matches!(phase, Phase::Stopped | Phase::NotInstalled);

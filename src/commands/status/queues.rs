@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::commands::doctor::snapshot::USUAL_START;
+use crate::diagnosis::health::queue_faults;
+use crate::diagnosis::snapshot::USUAL_START;
+use crate::live::failed_read::FailedRead;
 use crate::rabbitmq::queue_report::{LARGEST, QueueSize};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
 use crate::rabbitmq::{BrokerStatus, pod_of};
-use crate::release::health::queue_faults;
-use crate::release::verdict::FailedRead;
 
 pub(super) struct Queues {
     /// `None` if no broker has reported the queues.

@@ -4,15 +4,16 @@ use strum::Display;
 
 use super::last_backup::LastBackup;
 use super::queues::Queues;
+use crate::diagnosis::drift::Difference;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::verdict::Verdict;
 use crate::kube::objects::Service;
+use crate::live::failed_read::FailedRead;
+use crate::live::state::helm_records::HelmRecords;
+use crate::live::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::traffic::Activity;
-use crate::release::drift::Difference;
-use crate::release::finding::Finding;
-use crate::release::helm_records::HelmRecords;
-use crate::release::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
-use crate::release::verdict::{FailedRead, Verdict};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::text::{Command, Text, mqctl};
 

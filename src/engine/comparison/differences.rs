@@ -7,9 +7,9 @@ use super::activity::Activity;
 use super::loss::{Announced, Loss};
 use super::outcome::{Comparison, Doubt, Missing, VolumeFate};
 use super::snapshot::{Brokers, Snapshot};
+use crate::live::state::VolumeClaim;
 use crate::rabbitmq::contents::{Contents, DurableQueue};
 use crate::rabbitmq::queues::{QueueName, QueueType};
-use crate::release::state::VolumeClaim;
 
 pub(super) struct Differences<'a> {
     pub(super) before: &'a Snapshot,

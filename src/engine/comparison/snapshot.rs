@@ -8,9 +8,9 @@ use crate::engine::Plan;
 use crate::kube::kubectl;
 use crate::kube::objects::pod::{Pod, Volume};
 use crate::kube::objects::{self, Kind};
+use crate::live::state::VolumeClaim;
 use crate::rabbitmq::broker;
 use crate::rabbitmq::contents::{self, Contents};
-use crate::release::state::VolumeClaim;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
 

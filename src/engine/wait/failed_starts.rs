@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::rollout::Rollout;
+use crate::diagnosis::catalog::{self, Origin};
+use crate::live::state::BrokerPod;
 use crate::rabbitmq::log::{events, trusted};
-use crate::release::catalogue::{self, Origin};
-use crate::release::state::BrokerPod;
 
 /// The failed starts that one wait has seen.
 #[derive(Default)]
@@ -35,7 +35,7 @@ fn lasting_reason(log: &str) -> Option<String> {
     let log = trusted::trusted(log);
     let reason = events::reasons(&log).into_iter().next()?;
 
-    let known = catalogue::explain_start(&[Origin::Start, Origin::Rule], &log);
+    let known = catalog::explain_start(&[Origin::Start, Origin::Rule], &log);
     if known.is_some_and(|known| known.message.transient) {
         return None;
     }

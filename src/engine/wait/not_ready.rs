@@ -3,14 +3,14 @@
 use anyhow::anyhow;
 
 use super::rollout::Rollout;
+use crate::diagnosis::catalog::{self, Origin};
 use crate::engine::Plan;
 use crate::engine::execution::{CONTINUE, Execution};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::live::state::{BrokerPod, PodState};
 use crate::rabbitmq::BootPhase;
 use crate::rabbitmq::log::{events, trusted};
-use crate::release::catalogue::{self, Origin};
-use crate::release::state::{BrokerPod, PodState};
 use crate::system::units::format_duration;
 use crate::text::{Text, mqctl};
 
@@ -52,7 +52,7 @@ pub(super) fn fails_again(
     pod: &BrokerPod,
 ) -> anyhow::Error {
     let log = rollout.logs.get(&pod.name).map_or("", String::as_str);
-    let known = catalogue::explain_start(&[Origin::Start, Origin::Rule], &trusted::trusted(log));
+    let known = catalog::explain_start(&[Origin::Start, Origin::Rule], &trusted::trusted(log));
 
     let mut message = format!("`{}` has failed to start twice in the same way", pod.name);
     if let Some(known) = &known {

@@ -8,10 +8,10 @@ use super::fetch_objects;
 use crate::engine::Plan;
 use crate::engine::execution::Execution;
 use crate::kube::{kubectl, objects};
+use crate::live::observe::events;
+use crate::live::state::{BrokerPod, BrokerSet, PodState};
 use crate::rabbitmq;
 use crate::rabbitmq::log::trusted;
-use crate::release::events;
-use crate::release::state::{BrokerPod, BrokerSet, PodState};
 use crate::system::character_codes;
 
 /// The StatefulSet and its pods at one moment.

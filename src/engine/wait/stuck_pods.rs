@@ -7,9 +7,9 @@ use anyhow::Result;
 use crate::engine::execution::Execution;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::objects::Event;
-use crate::kube::{kubectl, objects};
-use crate::release::state::{BrokerPod, PodState};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, Event};
+use crate::live::state::{BrokerPod, PodState};
 use crate::text::printable::one_line;
 
 /// Seconds. That's enough for the kubelet to retry a pull, and for an autoscaler to see the pod.

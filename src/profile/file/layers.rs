@@ -24,10 +24,7 @@ impl Layers {
 
     /// # Errors
     /// A base is missing, is no YAML, lies in another folder, or leads in a circle.
-    pub(in crate::profile) fn read(
-        path: &Path,
-        document: Document,
-    ) -> Result<Self, InvalidProfile> {
+    pub(crate) fn read(path: &Path, document: Document) -> Result<Self, InvalidProfile> {
         let mut layers = vec![(path.to_owned(), document)];
 
         while let Some((file, document)) = layers.last()
@@ -71,7 +68,7 @@ impl Layers {
     }
 
     /// A profile that silently lost these would work in any cluster, or generate new secrets.
-    pub(in crate::profile) fn lost_fields(&self) -> Vec<Diagnostic> {
+    pub(crate) fn lost_fields(&self) -> Vec<Diagnostic> {
         let Some(((_, own), bases)) = self.0.split_first() else { return Vec::new() };
 
         let mut mistakes = Vec::new();
@@ -117,7 +114,7 @@ impl Layers {
     }
 
     /// Moves the mistakes of the merged text to the files in which their values stand.
-    pub(in crate::profile) fn relocate(&self, mistakes: &mut [Diagnostic]) {
+    pub(crate) fn relocate(&self, mistakes: &mut [Diagnostic]) {
         let fields = self.merged();
         let paths = yaml::walk(&fields);
 

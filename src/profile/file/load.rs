@@ -30,7 +30,7 @@ impl From<InvalidProfile> for LoadError {
 
 impl LoadError {
     /// The error as a list of mistakes. Any other error counts as a mistake of `chart.ref`.
-    pub(in crate::profile) fn into_invalid(self, path: &Path) -> InvalidProfile {
+    pub(crate) fn into_invalid(self, path: &Path) -> InvalidProfile {
         if let Self::Invalid(error) = self {
             return error;
         }

@@ -100,10 +100,7 @@ struct RawPermission {
     read: Option<String>,
 }
 
-pub(in crate::profile) fn read_users(
-    document: &Document,
-    errors: &mut Diagnostics,
-) -> Vec<ApplicationUser> {
+pub(crate) fn read_users(document: &Document, errors: &mut Diagnostics) -> Vec<ApplicationUser> {
     read(&Section::top(document, errors), errors)
 }
 

@@ -3,7 +3,7 @@
 use clap::Parser as _;
 use insta::assert_snapshot;
 use mqctl::app::Cli;
-use mqctl::release::catalogue::MESSAGES;
+use mqctl::diagnosis::catalog::MESSAGES;
 
 use crate::harness::transcript::Transcript;
 use crate::harness::world::World;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use mqctl::commands::doctor::rules;
+use mqctl::diagnosis::rules;
 use mqctl::error::code::ErrorCode;
 use serde_json::json;
 

@@ -15,7 +15,7 @@ mod remedies;
 pub mod scenarios;
 
 use insta::assert_snapshot;
-use mqctl::commands::doctor::rules::RULES;
+use mqctl::diagnosis::rules::RULES;
 use serde_json::{Value, json};
 
 use crate::harness::abbreviations::abbreviate;

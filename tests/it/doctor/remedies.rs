@@ -10,7 +10,7 @@ use crate::doctor::scenarios::{Scenario, recorded};
 
 /// Checks the only finding: the end of its title, its first evidence, and its fix.
 fn told(scenario: &Scenario, code: ErrorCode, case: [&str; 3]) {
-    let found = mqctl::commands::doctor::rules::findings(&scenario.picture());
+    let found = mqctl::diagnosis::rules::findings(&scenario.picture());
     let [(_, finding)] = &found[..] else { panic!("{case:?}: {}", scenario.page()) };
     let [title, proof, fix] = case;
     assert_eq!(finding.code, code, "{case:?}");

@@ -2,18 +2,17 @@
 
 use std::path::Path;
 
-use mqctl::commands::doctor;
-use mqctl::commands::doctor::finding::Severity;
 use mqctl::commands::doctor::page::{CodeFilter, Diagnosis};
-use mqctl::commands::doctor::read_brokers::{PodOutput, ProbeOutput};
-use mqctl::commands::doctor::snapshot::{Snapshot, SnapshotInput};
+use mqctl::diagnosis::causes::Severity;
+use mqctl::diagnosis::evidence::read_brokers::{PodOutput, ProbeOutput};
+use mqctl::diagnosis::snapshot::{Snapshot, SnapshotInput};
 use mqctl::error::code::ErrorCode;
 use mqctl::kube::target;
 use mqctl::kube::target::Target;
+use mqctl::live::failed_read::FailedRead;
+use mqctl::live::state::{ClusterState, Existence};
 use mqctl::profile::Profile;
 use mqctl::profile::Release;
-use mqctl::release::state::{ClusterState, Existence};
-use mqctl::release::verdict::FailedRead;
 use mqctl::system::secret::SecretStore;
 use mqctl::system::timestamp::Timestamp;
 use mqctl::{chart, profile};
@@ -173,7 +172,7 @@ impl Scenario {
 
     /// Returns the codes of errors and warnings, including their consequences.
     pub fn codes(&self) -> Vec<ErrorCode> {
-        let found = doctor::rules::findings(&self.picture());
+        let found = mqctl::diagnosis::rules::findings(&self.picture());
         let serious =
             found.into_iter().filter(|(_, finding)| finding.severity > Severity::Information);
         serious.map(|(_, finding)| finding.code).collect()

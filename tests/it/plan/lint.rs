@@ -2,9 +2,9 @@
 //! manifests.
 
 use insta::assert_snapshot;
+use mqctl::diagnosis::lint::{LintWarning, Manifests, forecast};
 use mqctl::error::code::ErrorCode;
 use mqctl::kube::target::Target;
-use mqctl::release::lint::{LintWarning, Manifests, forecast};
 use serde_json::{Value, json};
 
 use crate::charts::external::{release, speak};

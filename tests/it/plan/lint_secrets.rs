@@ -1,9 +1,9 @@
 //! The Secrets from which the pods take cookie and password, according to the rendered chart.
 
 use mqctl::chart::SecretField;
+use mqctl::diagnosis::lint::{Manifests, forecast};
 use mqctl::error::code::ErrorCode;
 use mqctl::kube::target::Target;
-use mqctl::release::lint::{Manifests, forecast};
 use mqctl::system::secret::SecretKind;
 use serde_json::{Value, json};
 

@@ -6,18 +6,18 @@ use std::time::Duration;
 use proptest::prelude::*;
 use serde_json::json;
 
-use mqctl::commands::deploy::planner::install;
-use mqctl::commands::deploy::release_change::{Operation, OptIns, ReleaseChange};
-use mqctl::commands::lifecycle::delete;
 use mqctl::engine::{Impact, Plan};
 use mqctl::helm::HelmRelease;
 use mqctl::kube::objects;
 use mqctl::kube::target::Target;
+use mqctl::live::Live;
+use mqctl::live::credentials::{CredentialOrigin, ResolvedCredentials};
+use mqctl::live::state::{BrokerSet, ClusterState, Existence};
+use mqctl::operations::deploy::planner::install;
+use mqctl::operations::deploy::release_change::{Operation, OptIns, ReleaseChange};
+use mqctl::operations::lifecycle::delete;
 use mqctl::profile;
 use mqctl::profile::{Profile, Release};
-use mqctl::release::credentials::{CredentialOrigin, ResolvedCredentials};
-use mqctl::release::live::Live;
-use mqctl::release::state::{BrokerSet, ClusterState, Existence};
 use mqctl::system::process::{CommandSpec, Program};
 use mqctl::system::secret::{SecretKind, SecretStore};
 use mqctl::system::secrets_file;
@@ -108,7 +108,7 @@ impl Made {
 
     fn delete(&self) -> Plan {
         let live = Live::new(&Release::new(self.profile(), target()), self.state());
-        delete::planner::delete(&live, self.purge, LIMIT).unwrap()
+        delete::delete(&live, self.purge, LIMIT).unwrap()
     }
 }
 

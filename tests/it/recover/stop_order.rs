@@ -4,14 +4,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use insta::assert_snapshot;
-use mqctl::commands::recover::evidence::broker_reading::{
+use mqctl::diagnosis::evidence::broker_reading::{
     BrokerReading, MetadataStore, RaftPosition, VmReport,
 };
-use mqctl::commands::recover::evidence::saved_readings::{SaveEffect, SavedReadings};
-use mqctl::commands::recover::evidence::shutdown_order::{Confidence, ShutdownOrder};
-use mqctl::commands::recover::evidence::{
-    BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource,
-};
+use mqctl::diagnosis::evidence::saved_readings::{SaveEffect, SavedReadings};
+use mqctl::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder};
+use mqctl::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource};
 use mqctl::kube::objects;
 use mqctl::system::timestamp::Timestamp;
 

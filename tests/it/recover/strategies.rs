@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use insta::assert_snapshot;
-use mqctl::commands::recover::evidence::broker_reading::{BrokerReading, MetadataStore, VmReport};
-use mqctl::commands::recover::evidence::{BrokerEvidence, Evidence};
-use mqctl::commands::recover::strategy::table::last_resort;
-use mqctl::commands::recover::strategy::{Strategy, StrategyOption, evaluate_all, recommended};
+use mqctl::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore, VmReport};
+use mqctl::diagnosis::evidence::{BrokerEvidence, Evidence};
+use mqctl::diagnosis::strategy::table::last_resort;
+use mqctl::diagnosis::strategy::{Strategy, StrategyOption, evaluate_all, recommended};
 use mqctl::system::timestamp::Timestamp;
 
 use crate::doctor::scenarios::recorded;

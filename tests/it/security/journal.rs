@@ -1,6 +1,6 @@
 //! Anyone who may write a ConfigMap can forge the journal.
 
-use mqctl::release::discovery::Workloads;
+use mqctl::live::discovery::Workloads;
 use mqctl::system::process::CommandOutput;
 use serde_json::{Value, json};
 

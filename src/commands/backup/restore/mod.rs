@@ -7,39 +7,31 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::RepositoryArgs;
-use super::archive::CheckArchives;
-use super::repository::Backup;
 use crate::chart::lookup::LookupPolicy;
-use crate::commands::rebuild;
 use crate::context::Context;
+use crate::engine::Plan;
 use crate::engine::lost_messages::LostMessages;
-use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::objects::{kind, name};
+use crate::live::credentials;
+use crate::live::journal::{self, Rebuild, RestoreStage};
+use crate::live::preview::render::render_chart;
+use crate::live::state::ClusterState;
+use crate::operations::reinstall;
+use crate::operations::restore::checks::{self, check_archives};
+use crate::operations::restore::dependencies::{self, Dependencies};
+use crate::operations::restore::old_release::{self, OldRelease};
+use crate::operations::restore::planner::Restore;
 use crate::profile::Release;
 use crate::rabbitmq::inventory;
-use crate::release::credentials;
-use crate::release::journal::{self, Rebuild, RestoreStage};
-use crate::release::render::render_chart;
-use crate::release::state::ClusterState;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::yaml;
-use crate::ui::output::{self, format_bytes};
-use dependencies::Dependencies;
-use old_release::OldRelease;
-use planner::Restore;
+use crate::ui::output;
 use saved_profile::SavedProfile;
 
-pub(crate) mod abandon;
-mod checks;
-mod dependencies;
-mod old_release;
-mod planner;
-mod rehearsal;
 mod saved_profile;
-mod trial_pod;
 
 /// Install the release with the data of a backup
 ///
@@ -85,7 +77,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
 
     let dependencies = Dependencies::resolve(context, release, &found, backup, args.start_links)?;
     let release = &dependencies.release;
-    let mut state = rebuild::fetch_release(context, release)?;
+    let mut state = reinstall::fetch_release(context, release)?;
     let interrupted = state.journal.restore().cloned();
 
     let local = dependencies.credentials(context, &state)?;
@@ -138,7 +130,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     state.restored_annotations = Some(backup.manifest.claim_annotations.clone());
     let replaces_release = old.release.is_present() || old.has_existing_data();
     let mut prepared =
-        rebuild::plan_installation(context, release, state, credentials, replaces_release)?;
+        reinstall::plan_installation(context, release, state, credentials, replaces_release)?;
     prepared.plan.notes.lost_messages = lost_messages;
     prepared.plan.warnings.extend(links);
     let objects = with_stateful_sets(&yaml::parse_documents(&rendered.stdout));
@@ -183,7 +175,7 @@ fn resume(
         }
     }
 
-    match rebuild::finish(context, restore.release)? {
+    match reinstall::finish(context, restore.release)? {
         ExitCode::Success => Ok(outcome),
         failed => Ok(failed),
     }
@@ -200,15 +192,4 @@ fn count_existing(
     let reply =
         context.tools.run(&inventory::query(&release.target, pod), &SecretStore::default())?;
     Ok(Some(inventory::read(&reply).as_ref().map(LostMessages::of).unwrap_or_default()))
-}
-
-fn check_archives(release: &Release, backup: &Arc<Backup>) -> Plan {
-    let size = format_bytes(backup.manifest.bytes());
-    let step = Step::reads("check the backup", &size)
-        .action(CheckArchives(Arc::clone(backup)))
-        .done(format!("backup {} has its checksums ({size})", backup.entry.id));
-    Plan {
-        lease: None,
-        ..Plan::new("backup restore", release, &ClusterState::default(), vec![step])
-    }
 }

@@ -8,21 +8,21 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
-use crate::commands::bindings::Bindings;
-use crate::commands::bindings::content::{Content, WITH_PASSWORD};
-use crate::commands::credentials::adopt::read_to_rotate;
-use crate::commands::credentials::retire_secrets::retire;
-use crate::commands::deploy::steps::{user_passwords, users as user_steps};
 use crate::context::Context;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::live::credentials::generated_passwords::{GeneratedPasswords, PasswordOrigin};
+use crate::live::observe::permissions::RENEWAL_PERMISSIONS;
+use crate::live::refusals::require_ready_pod;
+use crate::operations::credentials::bindings::Bindings;
+use crate::operations::credentials::bindings::content::{Content, WITH_PASSWORD};
+use crate::operations::credentials::retire_secrets::retire;
+use crate::operations::credentials::{read_to_rotate, user_passwords};
+use crate::operations::deploy::steps::users as user_steps;
 use crate::profile::Release;
 use crate::rabbitmq::broker;
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords, UserReport};
-use crate::release::generated_passwords::{GeneratedPasswords, PasswordOrigin};
-use crate::release::permissions::RENEWAL_PERMISSIONS;
-use crate::release::refusals::require_ready_pod;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::text::mqctl;
 

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 
 use super::redact::Redactor;
-use crate::commands::doctor::snapshot::Snapshot;
 use crate::context::Context;
-use crate::helm::record_secrets;
+use crate::diagnosis::snapshot::Snapshot;
+use crate::helm::{self, record_secrets};
 use crate::kube::kubectl;
 use crate::kube::target::{Origin, Target};
-use crate::release::verdict::FailedRead;
+use crate::live::failed_read::FailedRead;
+use crate::rabbitmq;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
-use crate::{helm, rabbitmq};
 
 /// The number of lines that are read of each log.
 const LOG_LINES: u32 = 2000;

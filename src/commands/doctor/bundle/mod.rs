@@ -9,18 +9,19 @@ use anyhow::{Context as _, Result};
 use clap::Args;
 use serde_json::json;
 
-use super::collect::{DoctorInput, examine};
 use super::page::{CodeFilter, Diagnosis};
-use super::rules::findings;
-use super::snapshot::Snapshot;
-use super::unknown::unknown;
 use crate::context::Context;
+use crate::diagnosis::collect::{DoctorInput, examine};
+use crate::diagnosis::rules::findings;
+use crate::diagnosis::snapshot::Snapshot;
+use crate::diagnosis::unknown::unknown;
+use crate::diagnosis::verdict::Verdict;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
+use crate::live::failed_read::{self, FailedRead};
+use crate::live::{credentials, discovery};
 use crate::profile::Release;
-use crate::release::verdict::{self, FailedRead, Verdict};
-use crate::release::{credentials, discovery};
 use crate::system::atomic_file::{self, Readers};
 use crate::system::input_file::{self, Kind};
 use crate::text::printable::one_line;
@@ -164,7 +165,7 @@ fn has_same_findings(original: &Snapshot, masked: &Snapshot) -> bool {
 
 fn report(context: &Context, target: &Target, bundle: &NewBundle, file: &str) {
     if !bundle.failed_reads.is_empty() {
-        output::print_status(verdict::page(&bundle.failed_reads));
+        output::print_status(failed_read::page(&bundle.failed_reads));
     }
     for warning in &bundle.warnings {
         output::print_warning(*warning);

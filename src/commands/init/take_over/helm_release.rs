@@ -3,15 +3,12 @@
 use anyhow::Result;
 use serde_json::{Map, Value};
 
-use super::{pod_secrets, refusals};
-use crate::chart;
-use crate::chart::{ChartFamily, EmbeddedChart};
+use super::refusals;
+use crate::chart::{self, ChartFamily, EmbeddedChart};
 use crate::helm::{self, Revision};
 use crate::kube::kubectl;
-use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
-use crate::release::credentials::broker_check::{Candidate, Holder};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
@@ -152,32 +149,6 @@ fn deployed(history: &[Revision]) -> Option<(&Revision, Option<u64>)> {
         None if has_failed => Some((last, None)),
         None => None,
     }
-}
-
-/// Fetches the Erlang cookie and the password from the chart's own Secret, or from those that the
-/// pods refer to instead. `own_secret` is the name of mqctl's Secret, which does not count.
-///
-/// # Errors
-/// The cluster is unreachable, or the user may not read the Secrets.
-pub(crate) fn secret_of_chart(
-    tools: &CommandRunner,
-    target: &Target,
-    own_secret: &str,
-    template: &PodSpec,
-) -> Result<Option<Candidate>> {
-    let mut names = vec![target.stateful_set.as_str()];
-    names.extend(template.secret_names().into_iter().filter(|name| *name != target.stateful_set));
-    names.retain(|name| *name != own_secret);
-
-    let objects: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
-    let reply = tools.run(&kubectl::get(target, &objects), &SecretStore::default())?;
-    if !reply.success() {
-        return Err(kubectl::from_output("kubectl get", &reply).into());
-    }
-
-    let credentials =
-        pod_secrets::find_credentials(template, &target.container, &kubectl::items(&reply));
-    Ok(credentials.map(|(name, secrets)| Candidate { holder: Holder::Chart(name), secrets }))
 }
 
 #[cfg(test)]

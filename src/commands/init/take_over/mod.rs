@@ -5,21 +5,23 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::{InitArgs, draft, may_replace, questions, read_files};
+use super::{InitArgs, draft, may_replace, questions};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::chart::{self, ChartLocation, ChartRef, ChartRequest, LookupError};
-use crate::commands::credentials::adopt::{self, AdoptionRequest};
 use crate::context::Context;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
+use crate::live::credentials::broker_check::{Candidate, Holder};
+use crate::live::credentials::{self, pod_secrets};
+use crate::live::observe::permissions::INSTALL_PERMISSIONS;
+use crate::live::state::ClusterState;
+use crate::operations::credentials::adopt::AdoptionRequest;
+use crate::operations::credentials::read_to_rotate;
+use crate::operations::profile_file::create::read_files;
 use crate::profile::draft::InitAnswers;
 use crate::profile::{Profile, Release, relative_to_profile};
-use crate::release::credentials;
-use crate::release::credentials::broker_check::{Candidate, Holder};
-use crate::release::permissions::INSTALL_PERMISSIONS;
-use crate::release::state::ClusterState;
 use crate::system::secret::SecretStore;
 use crate::system::units::ReleaseName;
 use crate::system::{secrets_file, yaml};
@@ -31,10 +33,8 @@ use to_profile::{Chart, ImportedProfile};
 
 mod comparison;
 pub(crate) mod helm_release;
-pub(crate) mod local_inputs;
 pub mod planner;
-pub mod pod_secrets;
-pub(super) mod refusals;
+pub(crate) mod refusals;
 pub(crate) mod restore;
 mod to_profile;
 
@@ -129,7 +129,7 @@ fn import(
     let ImportedProfile { draft, alternatives, secret_values, secrets, mut warnings } = imported;
     let release = &context.release(draft.profile.clone())?;
     let local = credentials::local(context, &release.profile)?;
-    let mut state = adopt::read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
+    let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
     require_same_user(release, &state)?;
     warnings.extend(resized_volume(&release.profile, &state));
     if release.profile.credentials.username == "guest" {
@@ -246,7 +246,7 @@ fn fetch_chart_secret(
     let container = set.broker_container().map_or(&target.container, |broker| &broker.name).clone();
     let target = Target { stateful_set: set.metadata.name.clone(), container, ..target.clone() };
     let own_secret = format!("{}-mqctl-credentials", snapshot.release);
-    helm_release::secret_of_chart(&context.tools, &target, &own_secret, &set.spec.template.spec)
+    pod_secrets::secret_of_chart(&context.tools, &target, &own_secret, &set.spec.template.spec)
 }
 
 /// Refuses an existing mqctl Secret that is for another user.

@@ -5,16 +5,16 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use crate::commands::deploy::object_changes;
-use crate::commands::deploy::planner::about;
-use crate::commands::deploy::steps::secret_values;
-use crate::commands::init::planner::{
-    Files, profile_warnings, write_profile, write_rule, written_line,
-};
 use crate::engine::{Plan, Step};
 use crate::helm::manifest_diff::ObjectChange;
+use crate::live::state::ClusterState;
+use crate::operations::deploy::object_changes;
+use crate::operations::deploy::steps::secret_values;
+use crate::operations::profile_file::about;
+use crate::operations::profile_file::create::{
+    Files, profile_warnings, write_profile, write_rule, written_line,
+};
 use crate::profile::Release;
-use crate::release::state::ClusterState;
 use crate::system::secret::references::SecretValues;
 use crate::text::{Text, text};
 use crate::ui::page::Page;

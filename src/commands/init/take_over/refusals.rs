@@ -6,11 +6,10 @@ use crate::chart::EmbeddedChart;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm::{HelmRelease, Revision};
-use crate::kube::objects;
-use crate::kube::objects::rabbitmq_cluster;
 use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::kube::target::Target;
-use crate::release::ownership;
+use crate::live::ownership;
 use crate::text::{Command, mqctl, printable, text};
 
 /// The error for a release that does not exist. It lists the existing ones, or names the cluster
@@ -64,7 +63,7 @@ pub(super) fn wrapper_chart(target: &Target, chart: &str, dependency: &str) -> F
 }
 
 /// The error for brokers that mqctl can diagnose and migrate, but not take over.
-pub(in crate::commands::init) fn unmanageable(target: &Target, cause: &str) -> Failure {
+pub(crate) fn unmanageable(target: &Target, cause: &str) -> Failure {
     let Target { release, namespace, .. } = target;
     let doctor = mqctl!["doctor", release, "-n", namespace];
     let migrate = mqctl!["migrate", release, "-n", namespace, "--chart", "builtin"]
@@ -143,6 +142,6 @@ pub(super) fn missing_stateful_set(target: &Target, name: &str) -> Failure {
         .hint(text!["restore it first: ", target.helm(&["rollback", release])])
 }
 
-pub(super) fn refusal(message: String) -> Failure {
+pub(crate) fn refusal(message: String) -> Failure {
     Failure::before_changes(ErrorKind::Mismatch, message)
 }

@@ -3,32 +3,31 @@
 //! The record is text from outside. It cannot name another target, and its sources of secrets are
 //! neither read nor run here.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::Result;
 
+use super::locate_chart;
 use super::refusals::refusal;
-use super::{local_inputs, locate_chart};
-use crate::chart::lookup::{ChartLookup, LookupPolicy};
-use crate::chart::{ChartLocation, ChartRequest};
-use crate::commands::deploy::planner::about;
-use crate::commands::deploy::steps::store_credentials::write_secrets_file;
-use crate::commands::init::planner::{write_profile, write_rule, written_line};
-use crate::commands::init::{InitArgs, may_replace, read_files};
+use crate::chart::lookup::LookupPolicy;
+use crate::commands::init::{InitArgs, may_replace};
 use crate::context::Context;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
-use crate::profile::draft::ProfileDraft;
+use crate::live::observe::StateQuery;
+use crate::live::{Live, credentials};
+use crate::operations::credentials::store::write_secrets_file;
+use crate::operations::profile_file::create::{
+    read_files, write_profile, write_rule, written_line,
+};
+use crate::operations::profile_file::recorded::parse;
+use crate::operations::profile_file::{about, local_inputs};
 use crate::profile::{self, edit, record};
-use crate::release::credentials;
-use crate::release::live::Live;
-use crate::release::observe::StateQuery;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
-use crate::ui::prompt::Interactivity;
 
 pub(super) fn fetch_record(context: &Context, target: &Target) -> Result<Option<String>> {
     let secret = format!("secret/{}-mqctl-credentials", target.release);
@@ -117,34 +116,4 @@ fn with_target(
     let Some(chart) = &args.chart else { return Some(text) };
     let key: &[&str] = if fields["chart"].is_string() { &["chart"] } else { &["chart", "ref"] };
     edit::with_field(&text, key, locate_chart(chart.clone(), path).reference.into())
-}
-
-/// Parses a profile whose file isn't written yet.
-pub(crate) fn parse(
-    context: &Context,
-    text: String,
-    path: &Path,
-    policy: LookupPolicy,
-) -> Result<ProfileDraft> {
-    let helm =
-        ChartLookup { tools: &context.tools, interactivity: Interactivity::NonInteractive, policy };
-
-    let lookup = |request: &ChartRequest| {
-        let mut request = request.clone();
-        if let ChartLocation::Local(chart) = &mut request.location {
-            *chart = bypass_profiles_folder(chart);
-        }
-        helm.metadata(&request)
-    };
-
-    let profile = profile::read_with(&text, path, &lookup).map_err(|error| {
-        refusal(format!("the recorded profile cannot be used here: {error}"))
-            .hint("if its chart is in another place, name that with --chart")
-    })?;
-    Ok(ProfileDraft { profile, text })
-}
-
-/// The folder `profiles` may not exist yet, in which case a path through it can't be resolved.
-pub(crate) fn bypass_profiles_folder(chart: &Path) -> PathBuf {
-    chart.strip_prefix("profiles/..").map_or(chart.to_owned(), |rest| Path::new(".").join(rest))
 }

@@ -1,0 +1,72 @@
+//! `mqctl backup verify NAME [BACKUP]`
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use clap::Args;
+
+use super::RepositoryArgs;
+use crate::context::Context;
+use crate::engine::Plan;
+use crate::error::exit_code::ExitCode;
+use crate::live::state::ClusterState;
+use crate::operations::backup::attachments::Attachments;
+use crate::operations::backup::verify::{
+    delete_namespace, fetch_pull_secrets, image, scratch, steps,
+};
+use crate::profile::Release;
+use crate::system::secret::SecretStore;
+use crate::text::{mqctl, text};
+use crate::ui::output;
+
+/// Boot a backup in a scratch namespace, and count its messages
+///
+/// The copy has a new Erlang cookie, no DNS, no plugin and no port for clients. So it can neither
+/// join the live cluster nor take messages from it. mqctl deletes the namespace afterwards.
+///
+/// If the backup names another image than the release has, mqctl asks for the release name.
+/// Exit code 3 means that messages are missing.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  mqctl backup verify prodmq     test the newest backup")]
+pub struct VerifyArgs {
+    #[command(flatten)]
+    pub place: RepositoryArgs,
+    /// Backup to verify (default: the newest)
+    #[arg(value_name = "BACKUP")]
+    pub backup: Option<String>,
+}
+
+pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
+    let live = args.place.load(context)?;
+    context.require_kubectl()?;
+
+    let release = Release { target: scratch::target(&live.target), ..live.clone() };
+    let plan_of = |steps| Plan {
+        lease: None,
+        fails_on_stuck_pods: true,
+        timeout: context.timeout_or(live.profile.timeouts.boot),
+        ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
+    };
+    let clean_up = plan_of(vec![delete_namespace(&release)]);
+
+    let repository = args.place.open(context, &live)?;
+    let backup = Arc::new(repository.select(&live.target, args.backup.as_deref())?);
+    Attachments::read(&backup)?.files()?;
+    let pull_secrets = fetch_pull_secrets(context, &live, &backup)?;
+    let is_familiar = image::is_familiar(context, &live, &backup.manifest)?;
+    let plan = Plan {
+        summary: format!("verify {}: {}", backup.entry.id, backup.manifest.summary()),
+        next_steps: vec![format!("backup {} boots, and has its messages.", backup.entry.id).into()],
+        ..plan_of(steps(&release, &backup, pull_secrets, is_familiar))
+    };
+
+    let exit_code = context.run_plan(&plan, &mut SecretStore::default())?;
+    let has_ended = matches!(exit_code, ExitCode::Success | ExitCode::PartialFailure);
+    if !has_ended && !context.clean_up(|| Ok(clean_up.clone())) {
+        let abandon = mqctl!["abandon", live.profile.name];
+        output::print_warning(text!["the copy may still exist; delete it: ", abandon]);
+    }
+    Ok(exit_code)
+}

@@ -1,0 +1,88 @@
+//! `mqctl delete NAME [--purge]`
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::commands::migrate;
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::operations::credentials::bindings::Bindings;
+use crate::operations::definitions::export_first;
+use crate::operations::lifecycle::delete::{plan, suspension_notice};
+use crate::system::secret::SecretStore;
+use crate::text::mqctl;
+use remains::Remains;
+
+mod remains;
+
+/// Uninstall a release and keep its data
+///
+/// Stops the brokers one by one and uninstalls the Helm release. The volumes, the Secret with the
+/// credentials, the Service for external clients and the profile are kept. `mqctl install` brings
+/// the cluster back with its data.
+///
+/// --purge also deletes the volumes, the Secret and the Service. This cannot be undone, and needs
+/// the release name, typed or as --confirm RELEASE. mqctl saves the definitions first. The profile
+/// and its secrets file are kept. The Secrets that mqctl has written for applications are deleted.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl delete prodmq                              keep the data
+  mqctl delete prodmq --purge                      delete the data too
+  mqctl delete prodmq --purge --confirm prodmq     the same without a prompt")]
+pub struct DeleteArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Delete the volumes and the Secret too; all messages are lost
+    #[arg(long)]
+    pub purge: bool,
+    /// Also delete all that a purge keeps, except for backups with messages
+    ///
+    /// These are the profile, its secrets files, the certificate authority, the saved definitions,
+    /// and the namespace if nothing else is in it.
+    #[arg(long, requires = "purge")]
+    pub everything: bool,
+    /// Repair the Helm release record if it uses a removed Kubernetes API
+    ///
+    /// mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
+    /// flag, unless you pass --yes.
+    #[arg(long)]
+    pub repair_record: bool,
+}
+
+pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
+    let release = context.load(args.name.as_deref())?;
+    context.require_tools()?;
+
+    let (mut plan, state) = plan(context, &release, args.purge, args.repair_record)?;
+    if args.purge {
+        let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
+        plan.steps.splice(0..0, bindings.delete_all()?);
+    }
+    let migration_step = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
+    plan.steps.splice(0..0, migration_step);
+    plan.warnings.extend(suspension_notice(&state));
+
+    if args.purge {
+        let remains = Remains::find(context, &release, &state)?;
+        if args.everything {
+            remains.delete(context, &mut plan)?;
+            return context.run_plan(&plan, &mut SecretStore::default());
+        }
+        plan.notes.explanations.push(("stays", remains.summary()));
+        plan.next_steps = remains.describe();
+        plan.warnings.extend(remains.warning(&state));
+    }
+
+    // Save the definitions if they are about to be lost.
+    if args.purge && state.has_existing_data() {
+        let hint = mqctl!["delete", release.profile.name].comment("then --purge needs no export");
+        export_first::unless_down(context, &mut plan, &state, hint)?;
+    } else if state.stateful_set.is_some() && state.claims.is_empty() {
+        // Without volumes, the data is in the pods.
+        export_first::if_possible(context, &mut plan, &state.ready().collect::<Vec<_>>())?;
+    }
+
+    context.run_plan(&plan, &mut SecretStore::default())
+}

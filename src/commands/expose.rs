@@ -1,0 +1,165 @@
+//! `mqctl expose NAME [--remove]`
+
+use std::net::IpAddr;
+
+use anyhow::Result;
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+
+use crate::context::Context;
+use crate::diagnosis::drift;
+use crate::diagnosis::drift::exposure::ExposeInput;
+use crate::engine::lease;
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::live::observe::permissions::{EXPOSE_PERMISSIONS, UNEXPOSE_PERMISSIONS};
+use crate::live::observe::{StateQuery, require_can_change, require_permissions};
+use crate::operations::expose::{open_users, planner};
+use crate::profile::exposure::{self, ExposedPort, Exposure, ServiceType, SourceRange};
+use crate::profile::{Profile, Release};
+use crate::system::secret::SecretStore;
+use crate::system::units;
+use crate::text::{Text, mqctl};
+
+/// Create a Service for clients outside the cluster
+///
+/// Creates the Service RELEASE-external, which forwards connections to the ready brokers. mqctl
+/// waits for its address, opens a connection and prints the URL. Exit code 75 means that the
+/// Service got no address in time.
+///
+/// The Service is not part of the Helm release. It keeps its address if you delete and install the
+/// release again. `mqctl delete --purge` deletes it.
+///
+/// Settings without a flag come from `expose` in the profile. The next `mqctl install` or `mqctl
+/// upgrade` restores the settings of the profile, if it has `expose`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl expose prodmq --source-range 10.0.0.0/8       allow one network only
+  mqctl expose prodmq --type NodePort --port amqp     use a port of the nodes
+  mqctl expose prodmq --ip 192.168.1.39               request a fixed address
+  mqctl expose prodmq --remove                        delete the Service")]
+pub struct ExposeArgs {
+    /// Profile name (reads profiles/NAME.yaml)
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+    /// Use a load balancer or a port of every node (default: LoadBalancer)
+    #[arg(long = "type", value_name = "TYPE", value_parser = service_type())]
+    pub kind: Option<ServiceType>,
+    /// Request this address from the load balancer (default: any)
+    #[arg(long, value_name = "IP", value_parser = ip)]
+    pub ip: Option<IpAddr>,
+    /// Open this port (repeatable or comma-separated; default: amqp)
+    #[arg(long = "port", value_name = "PORT", value_delimiter = ',', value_parser = port())]
+    pub ports: Vec<ExposedPort>,
+    /// Allow only clients from this network (repeatable; default: all)
+    ///
+    /// Only a load balancer can restrict clients.
+    #[arg(
+        long = "source-range",
+        value_name = "NETWORK",
+        value_delimiter = ',',
+        value_parser = source_range
+    )]
+    pub source_ranges: Vec<SourceRange>,
+    /// Add this annotation to the Service (repeatable; default: none)
+    #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = annotation)]
+    pub annotations: Vec<(String, String)>,
+    /// Delete the Service; clients outside the cluster lose access
+    #[arg(long, conflicts_with_all = ["kind", "ip", "ports", "source_ranges", "annotations"])]
+    pub remove: bool,
+}
+
+pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
+    let release = context.load(args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
+    let exposure = desired_exposure(args, profile)?;
+    context.require_tools()?;
+
+    let permissions = if args.remove { &UNEXPOSE_PERMISSIONS[..] } else { &EXPOSE_PERMISSIONS };
+    let query = StateQuery::new(&release, permissions);
+    let state = lease::observe_when_free(context, &query)?;
+    let release = state.release().clone();
+    // A rehearsal must not get the address in the profile.
+    let exposure = if release.profile.rehearsal_of.is_some() {
+        desired_exposure(args, &release.profile)?
+    } else {
+        exposure
+    };
+    let timeout = context.timeout_or(drift::exposure::LIMIT);
+    let input = ExposeInput { release: &release, state: &state, exposure: &exposure, timeout };
+
+    if args.remove {
+        require_permissions(&state, target)?;
+        return context.run_plan(&planner::remove(&input), &mut SecretStore::default());
+    }
+
+    require_can_change(&state, target)?;
+    let mut plan = planner::expose(&input)?;
+    plan.warnings.extend(open_users::refuse(context, &release, &state, &[])?);
+    if profile.restricts_clients() {
+        plan.warnings.push(Text::from(format!(
+            "`networkPolicy.clients` may block these ports \
+             until `{}` has run with them in `expose.ports`",
+            mqctl!["upgrade"]
+        )));
+    }
+    context.run_plan(&plan, &mut SecretStore::default())
+}
+
+/// Combines the flags with the profile. A flag overrides the same key of the profile.
+fn desired_exposure(args: &ExposeArgs, profile: &Profile) -> Result<Exposure> {
+    let has_only_tls = profile.has_only_tls_listeners();
+    let mut exposure = match &profile.expose {
+        Some(exposure) => exposure.clone(),
+        None if has_only_tls => Exposure::with_tls(),
+        None => Exposure::default(),
+    };
+
+    exposure.kind = args.kind.unwrap_or(exposure.kind);
+    exposure.ip = args.ip.or(exposure.ip);
+    if !args.ports.is_empty() {
+        exposure.ports.clone_from(&args.ports);
+    }
+    if !args.source_ranges.is_empty() {
+        exposure.source_ranges.clone_from(&args.source_ranges);
+    }
+    exposure.annotations.extend(args.annotations.iter().cloned());
+
+    if has_only_tls
+        && !args.remove
+        && let Some(message) = exposure.plain_port_problem()
+    {
+        return Err(Failure::before_changes(ErrorKind::Usage, message).into());
+    }
+    if let Some(key) = exposure.load_balancer_only_field() {
+        let message = format!("`{key}` needs the type LoadBalancer, not NodePort");
+        let hint = format!("remove `{key}` from the flags and from `expose` in the profile");
+        return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
+    }
+    Ok(exposure)
+}
+
+fn service_type() -> impl TypedValueParser<Value = ServiceType> {
+    PossibleValuesParser::new(ServiceType::ALL.map(ServiceType::name))
+        .try_map(|name| name.parse::<ServiceType>())
+}
+
+fn port() -> impl TypedValueParser<Value = ExposedPort> {
+    PossibleValuesParser::new(ExposedPort::ALL.map(ExposedPort::name))
+        .try_map(|name| name.parse::<ExposedPort>())
+}
+
+fn ip(text: &str) -> Result<IpAddr, String> {
+    exposure::ip(text).map_err(|expected| expected.to_string())
+}
+
+fn source_range(text: &str) -> Result<SourceRange, String> {
+    text.parse().map_err(|expected: units::ParseError| expected.to_string())
+}
+
+fn annotation(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
+    exposure::annotation_key(key).map_err(|expected| expected.to_string())?;
+    Ok((key.to_owned(), value.to_owned()))
+}

@@ -1,0 +1,72 @@
+//! `mqctl plan NAME`: shows the plan of `install` or `upgrade` without running it.
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::commands::upgrade::{self, UpgradeArgs};
+use crate::context::Context;
+use crate::engine::Plan;
+use crate::error::exit_code::ExitCode;
+use crate::text::{Command, mqctl};
+use crate::ui::output;
+
+/// Show what install or upgrade would do without changing anything
+///
+/// Shows what has changed in the profile, the effect on clients and messages, and known risks.
+/// --diff adds the changed objects, and -v shows the steps. The flags are those of `upgrade`.
+///
+/// Exit code 78 means that the change is refused, or that it needs a flag that the error names.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl plan prodmq                         show the plan
+  mqctl plan prodmq --diff                  also show the changed objects
+  mqctl plan prodmq --detailed-exitcode     exit with 2 if there are changes")]
+pub struct PlanArgs {
+    #[command(flatten)]
+    pub upgrade: UpgradeArgs,
+    /// Exit with 2 if the plan contains changes
+    #[arg(long)]
+    pub detailed_exitcode: bool,
+}
+
+pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
+    let prepared = upgrade::prepare(&args.upgrade, None, context)?;
+    let plan = context.check_plan(&prepared.plan, &prepared.found.secrets)?;
+
+    if context.json() {
+        output::print_json(&plan.to_json());
+    } else {
+        output::print_result(plan.page());
+        if !plan.steps.is_empty() {
+            output::print_next_command(command_to_run(&plan, &args.upgrade, context));
+        }
+    }
+
+    if args.detailed_exitcode && plan.changes() {
+        return Ok(ExitCode::ChangesFound);
+    }
+    Ok(ExitCode::Success)
+}
+
+fn command_to_run(plan: &Plan, args: &UpgradeArgs, context: &Context) -> Command {
+    let mut command = mqctl![plan.command].args(&args.name);
+
+    if plan.command == "upgrade" {
+        let switches = [
+            ("--prune", args.prune),
+            ("--enable-feature-flags", args.enable_feature_flags),
+            ("--recreate-statefulset", args.recreate_statefulset),
+            ("--adopt-objects", args.adopt_objects),
+            ("--repair-record", args.repair_record),
+        ];
+        command = command
+            .args(switches.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag))
+            .args(args.to.iter().flat_map(|version| ["--to", version]))
+            .args(args.via.iter().flat_map(|tag| ["--via", tag]));
+    }
+    if let Some(file) = &context.globals.profile {
+        command = command.args(["--profile", &*file.to_string_lossy()]);
+    }
+    command
+}

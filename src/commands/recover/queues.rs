@@ -1,0 +1,67 @@
+//! The part of `mqctl recover` for a release whose brokers all run: it repairs the queues that do
+//! not.
+
+use anyhow::Result;
+
+use super::outage::Outage;
+use super::print_verdict;
+use crate::context::Context;
+use crate::diagnosis::health::queue_faults;
+use crate::engine::Impact;
+use crate::error::code::ErrorCode;
+use crate::error::exit_code::ExitCode;
+use crate::live::credentials;
+use crate::live::failed_read::FailedRead;
+use crate::operations::backup::offer;
+use crate::operations::recovery::queues::planner::repair_queues;
+use crate::rabbitmq::queues;
+use crate::system::secret::SecretStore;
+use crate::text::mqctl;
+use crate::ui::output;
+use crate::ui::page::Page;
+
+/// The page lists these problems queue by queue.
+const QUEUE_CODES: [ErrorCode; 3] =
+    [ErrorCode::QqLeaderless, ErrorCode::QqMembers, ErrorCode::StoppedQ];
+
+pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Result<ExitCode> {
+    let Outage { release, state, .. } = &outage;
+    let pods = &release.names.pods;
+
+    let reply =
+        context.tools.run(&queues::list(&release.target, &pods[0]), &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+    let cluster = match queues::read(&reply).and_then(|cluster| cluster.require_answers_of(pods)) {
+        Ok(cluster) => cluster,
+        Err(reason) => {
+            let read =
+                FailedRead::new("queues", reason).hint(mqctl!["doctor", release.profile.name]);
+            outage.readings.failed.push(read);
+            return Ok(print_verdict(context, &outage));
+        }
+    };
+
+    let timeout = context.timeout_or(release.profile.timeouts.boot);
+    let answers = &outage.health.answers;
+    let Some(mut plan) = repair_queues(release, state, &cluster, answers, may_empty, timeout)?
+    else {
+        return Ok(print_verdict(context, &outage));
+    };
+    if plan.impact() == Impact::Destructive {
+        plan.warnings.extend(offer::restore_instead(release, state));
+    }
+
+    let faults = queue_faults::find(&cluster, &state.expected_pods(&release.names));
+    let mut page = Page::from("all brokers run, but need a repair");
+    let of_brokers = outage.health.problems.iter().filter(|problem| {
+        problem.code != ErrorCode::NotReady && !QUEUE_CODES.contains(&problem.code)
+    });
+    page.lines(of_brokers.map(|problem| format!("  {}", problem.title)));
+    for line in queue_faults::describe_vhosts(&cluster).chain(queue_faults::describe(&faults)) {
+        page.line(format!("  {line}"));
+    }
+    page.blank();
+    output::print_status(page);
+
+    context.run_plan(&plan, &mut credentials::to_compare(context, release)?.secrets)
+}

@@ -1,0 +1,44 @@
+//! `mqctl start NAME`
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::context::Context;
+use crate::error::exit_code::ExitCode;
+use crate::live::observe::require_permissions_for;
+use crate::live::{credentials, discovery};
+use crate::operations::lifecycle::{self, stop};
+use crate::profile::Release;
+
+/// Start the brokers of a stopped release
+///
+/// Scales the StatefulSet to the number of brokers that it had before the stop. If mqctl did not
+/// stop the release, the number is the one that it last deployed. Then mqctl waits until all
+/// brokers form one cluster and accept a login.
+///
+/// The same command resumes an interrupted start. Exit code 75 means that a wait timed out.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  mqctl start prodmq                         show the plan and ask
+  mqctl start prodmq --yes --timeout 15m     for scheduled jobs")]
+pub struct StartArgs {
+    /// Name of a profile, or of a release in the cluster
+    #[arg(value_name = "NAME")]
+    pub name: Option<String>,
+}
+
+pub(crate) fn run(args: &StartArgs, context: &Context) -> Result<ExitCode> {
+    let release = discovery::load(context, args.name.as_deref())?;
+    let Release { profile, target, .. } = &release;
+    context.require_tools_for(&release.target)?;
+    let local = credentials::local(context, profile)?;
+    let mut live = lifecycle::observe(context, &release)?;
+
+    let timeout = context.timeout_or(profile.timeouts.boot);
+    let plan = stop::start(&live, timeout)?;
+    require_permissions_for(plan.ops(), &live, target)?;
+
+    let mut credentials = credentials::check_against_cluster(local, profile, &mut live)?;
+    context.run_plan(&plan, &mut credentials.secrets)
+}

@@ -1,0 +1,530 @@
+//! Finds the entries of a definitions file that a broker lacks or has with other values. An upgrade
+//! imports only these entries.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::changes::{Change, ChangeKind};
+use super::left_out::{is_built_in, restricts};
+use super::{Definitions, DefinitionsDocument, KINDS, Kind, access, limits};
+use crate::rabbitmq::connections::Connections;
+use crate::rabbitmq::definitions::Identity;
+use crate::rabbitmq::versions::Series;
+use crate::rabbitmq::well_known_passwords::{self, HashFault};
+use crate::system::units::named;
+
+/// More entries than this are counted, not listed.
+const LISTED: usize = 20;
+
+/// The names of the entries that an import would add or change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DefinitionsDiff {
+    added: Vec<Change>,
+    changed: Vec<Change>,
+    /// Existing queues and exchanges with other properties, which no import can change.
+    conflicts: Vec<Change>,
+    /// Existing permissions of the profile's user that the file restricts. An import leaves them as
+    /// they are.
+    kept: Vec<Change>,
+    /// Existing users whose password and tags come from `users` of the profile. An import leaves
+    /// them as they are.
+    managed: Vec<Change>,
+    /// A warning for each added or changed policy that can delete existing messages.
+    limits: Vec<String>,
+    /// A line for each user and permission that is added or changed, and for what these users keep.
+    access: Vec<String>,
+    /// Permissions that may refuse what their user can do now.
+    restricted: Vec<Identity>,
+    /// A warning for each of `restricted` whose user is connected.
+    cut_off: Vec<String>,
+}
+
+impl DefinitionsDiff {
+    /// Compares the kinds of definitions that `exported` contains. An export contains all kinds,
+    /// but the status of a broker contains only some.
+    pub(crate) fn for_restore(content: &Definitions, exported: &DefinitionsDocument) -> Self {
+        // An import into 3.10 does not change the default queue type of an existing virtual host.
+        let can_change_vhosts = exported.version().and_then(Series::parse) >= Series::parse("4.0");
+
+        let mut diff = Self::default();
+        let mut changed_users = BTreeSet::new();
+        for kind in KINDS.iter().filter(|kind| exported.has_list(kind.key)) {
+            let index = exported.index(kind);
+            for entry in content.document.entries(kind.key) {
+                if is_implicit(kind, &entry) {
+                    continue;
+                }
+
+                // The bindings of a headers exchange differ only in their arguments.
+                let namesakes = index.find(&kind.describe(&entry));
+                let existing = namesakes
+                    .iter()
+                    .find(|other| kind.key != "bindings" || has_same_properties(&entry, other));
+
+                let is_imported = match existing {
+                    None => {
+                        diff.added.push(Change::of_entry(ChangeKind::Added, kind, &entry));
+                        true
+                    }
+                    Some(_) if kind.key == "vhosts" && !can_change_vhosts => false,
+                    Some(existing) if differs(kind, &entry, existing) => {
+                        diff.add_change(content, kind, &entry, existing)
+                    }
+                    Some(_) => false,
+                };
+                if !is_imported {
+                    continue;
+                }
+
+                diff.limits.extend(limits::warning(kind, &entry, existing, exported));
+                if let Some(user) = access::user(kind, &entry) {
+                    changed_users.insert(user.to_owned());
+                    diff.add_access(kind, &entry, existing);
+                }
+            }
+        }
+
+        if !diff.is_empty() {
+            diff.access.extend(access::kept(exported, &changed_users, &diff.names()));
+            diff.limits.extend(limits::displaced_by_import(&content.document, exported));
+        }
+        diff
+    }
+
+    /// Returns whether an import applies the change.
+    fn add_change(
+        &mut self,
+        content: &Definitions,
+        kind: &Kind,
+        desired: &Value,
+        existing: &Value,
+    ) -> bool {
+        let (list, is_imported) = match kind.key {
+            "queues" | "exchanges" => (&mut self.conflicts, false),
+            "users" if content.managed_users.iter().any(|name| desired["name"] == *name) => {
+                (&mut self.managed, false)
+            }
+            _ if desired["user"] == content.own_user && restricts(desired) => {
+                (&mut self.kept, false)
+            }
+            _ => (&mut self.changed, true),
+        };
+        list.push(Change::between(kind, existing, &completed(desired, existing)));
+        is_imported
+    }
+
+    fn add_access(&mut self, kind: &Kind, desired: &Value, existing: Option<&Value>) {
+        let line = match existing {
+            None => Change::of_entry(ChangeKind::Added, kind, desired).to_string(),
+            Some(existing) => {
+                let result = completed(desired, existing);
+                let change = Change::between(kind, existing, &result);
+                format!("{change}; now {}", access::grants(kind, &result).join(", "))
+            }
+        };
+        self.access.push(line);
+
+        if access::may_take_access(kind, desired, existing) {
+            self.restricted.push(kind.identify(desired));
+        }
+    }
+
+    pub(crate) fn restricts_permissions(&self) -> bool {
+        !self.restricted.is_empty()
+    }
+
+    /// Finds the restricted permissions that clients use.
+    pub(crate) fn consider(&mut self, connections: &Connections) {
+        for permission in &self.restricted {
+            if let Some(clients) = permission.clients()
+                && let Some(usage) = connections.describe_use(&clients)
+            {
+                let name = &permission.description;
+                self.cut_off.push(format!("{name} may allow less than before, and {usage}"));
+            }
+        }
+    }
+
+    /// Returns what the import may do to messages and clients, in a few words.
+    pub(crate) fn harm(&self) -> Option<&'static str> {
+        match (self.limits.is_empty(), self.cut_off.is_empty()) {
+            (true, true) => None,
+            (false, true) => Some(limits::HARM),
+            (true, false) => Some("clients may lose access"),
+            (false, false) => Some("a policy may delete messages, and clients may lose access"),
+        }
+    }
+
+    /// Returns whether a policy of the file may delete messages or queues.
+    pub(crate) fn adds_limits(&self) -> bool {
+        !self.limits.is_empty()
+    }
+
+    /// Returns the reasons for `harm`.
+    pub(crate) fn harm_warnings(&self) -> Vec<String> {
+        [&self.limits[..], &self.cut_off].concat()
+    }
+
+    pub(super) fn access(&self) -> &[String] {
+        &self.access
+    }
+
+    pub(crate) fn adds_queues(&self) -> bool {
+        self.added.iter().any(|change| change.object.starts_with("queue "))
+    }
+
+    /// Returns the existing queues and exchanges that differ from the file.
+    pub(crate) fn conflicts(&self) -> Vec<String> {
+        objects(&self.conflicts)
+    }
+
+    /// Returns the warnings about differences that remain after the import, and about messages that
+    /// it may delete.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let remaining = [
+            (&self.conflicts, "RabbitMQ keeps the type and the arguments of the existing"),
+            (
+                &self.kept,
+                "the file would restrict the user of the profile, so mqctl keeps the existing",
+            ),
+            (
+                &self.managed,
+                "`users` of the profile sets the password and the tags, so mqctl keeps the \
+                 existing",
+            ),
+        ];
+
+        let mut warnings = Vec::new();
+        for (changes, reason) in remaining {
+            if !changes.is_empty() {
+                warnings.push(format!("{reason} {}", named(&objects(changes))));
+            }
+        }
+        warnings.extend(self.harm_warnings());
+        warnings
+    }
+
+    /// Returns all differences, also those that no import removes.
+    pub(crate) fn into_changes(self) -> Vec<Change> {
+        let lists = [self.added, self.changed, self.conflicts, self.kept, self.managed];
+        lists.into_iter().flatten().collect()
+    }
+
+    /// Returns the number of entries that an import would add or change.
+    pub(super) fn len(&self) -> usize {
+        self.added.len() + self.changed.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    pub(crate) fn names(&self) -> BTreeSet<String> {
+        self.added.iter().chain(&self.changed).map(|change| change.object.clone()).collect()
+    }
+
+    /// Returns the entries that the broker lacks, and the entries that it has with other values.
+    pub(crate) fn summaries(&self) -> [Option<String>; 2] {
+        [&self.added, &self.changed].map(|changes| {
+            let mut names = objects(changes);
+            if names.len() > LISTED {
+                names.truncate(LISTED);
+                names.push(format!("{} more", changes.len() - LISTED));
+            }
+            (!names.is_empty()).then(|| names.join(", "))
+        })
+    }
+
+    /// Returns one line for each entry: `+ policy …` for a new entry, `~ policy …` for a changed
+    /// one. Users and permissions are left out: they are in `access`, which is never shortened.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let changes: Vec<&Change> =
+            self.added.iter().chain(&self.changed).filter(|change| !is_access(change)).collect();
+
+        let mut lines: Vec<String> = changes.iter().take(LISTED).map(ToString::to_string).collect();
+        if changes.len() > LISTED {
+            lines.push(format!("and {} more", changes.len() - LISTED));
+        }
+        lines
+    }
+}
+
+/// Whether the change is that of a user or a permission.
+fn is_access(change: &Change) -> bool {
+    KINDS
+        .iter()
+        .any(|kind| kind.grants_access() && change.object.starts_with(&format!("{} `", kind.word)))
+}
+
+fn objects(changes: &[Change]) -> Vec<String> {
+    changes.iter().map(|change| change.object.clone()).collect()
+}
+
+/// Returns whether each virtual host or each queue has this entry, so that exports leave it out.
+fn is_implicit(kind: &Kind, entry: &Value) -> bool {
+    match kind.key {
+        "exchanges" => entry["name"].as_str().is_some_and(is_built_in),
+        "bindings" => entry["source"] == "",
+        _ => false,
+    }
+}
+
+/// Returns the entry of the file, with the broker's values for the fields that the file leaves out.
+fn completed(desired: &Value, existing: &Value) -> Value {
+    let fields = [existing, desired].into_iter().filter_map(Value::as_object).flatten();
+    Value::Object(fields.map(|(key, value)| (key.clone(), value.clone())).collect())
+}
+
+fn differs(kind: &Kind, desired: &Value, existing: &Value) -> bool {
+    let fields: &[&str] = match kind.key {
+        "permissions" => &["configure", "write", "read"],
+        "topic_permissions" => &["write", "read"],
+        "policies" => &["pattern", "apply-to", "priority", "definition"],
+        "users" => {
+            return user_differs(desired, existing) || plain_password_differs(desired, existing);
+        }
+        "queues" | "exchanges" => return !has_same_properties(desired, existing),
+        "parameters" | "global_parameters" => &["value"],
+        "vhosts" => return default_queue_type_differs(desired, existing),
+        _ => &[],
+    };
+    fields
+        .iter()
+        .any(|field| !desired[*field].is_null() && !is_same(&desired[*field], &existing[*field]))
+}
+
+/// Compares two queues, exchanges or bindings. Some versions of RabbitMQ add the type of a queue to
+/// its arguments.
+pub(super) fn has_same_properties(desired: &Value, existing: &Value) -> bool {
+    let (desired_type, desired_arguments) = type_and_arguments(desired);
+    let (existing_type, existing_arguments) = type_and_arguments(existing);
+
+    desired_arguments == existing_arguments
+        && is_equal_or_missing(desired_type, existing_type)
+        && ["durable", "auto_delete", "internal"]
+            .into_iter()
+            .all(|field| is_equal_or_missing(&desired[field], &existing[field]))
+}
+
+fn type_and_arguments(entry: &Value) -> (&Value, BTreeMap<&str, &Value>) {
+    let mut arguments = pairs(&entry["arguments"]).unwrap_or_default();
+    let kind = arguments.remove("x-queue-type").unwrap_or(&entry["type"]);
+    (kind, arguments)
+}
+
+fn is_equal_or_missing(left: &Value, right: &Value) -> bool {
+    left.is_null() || right.is_null() || left == right
+}
+
+/// Returns whether an import would change the user. A file without a usable hash says nothing about
+/// the password, which an operator may have set since. If the broker reported only names, only
+/// names are compared.
+fn user_differs(desired: &Value, existing: &Value) -> bool {
+    let has_other_hash = match (password_hash(desired), password_hash(existing)) {
+        (Some(desired), Some(existing)) => !desired.is_empty() && desired != existing,
+        _ => false,
+    };
+    let has_other_tags = !existing["tags"].is_null() && tags(desired) != tags(existing);
+    has_other_hash || has_other_tags
+}
+
+/// The hash without the white space that base64 allows.
+fn password_hash(user: &Value) -> Option<String> {
+    Some(user["password_hash"].as_str()?.split_ascii_whitespace().collect())
+}
+
+/// Returns whether the user exists with another password than the plain one in the file. mqctl
+/// cannot compute MD5.
+fn plain_password_differs(desired: &Value, existing: &Value) -> bool {
+    let Some(password) = desired["password"].as_str().filter(|password| !password.is_empty())
+    else {
+        return false;
+    };
+    existing["password_hash"].is_string()
+        && well_known_passwords::fault(existing, None) != Some(HashFault::Md5)
+        && !well_known_passwords::has_password(existing, None, password)
+}
+
+/// Returns the tags of a user. Old exports have a text with commas instead of a list.
+pub(super) fn tags(user: &Value) -> BTreeSet<&str> {
+    let list = user["tags"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let text = user["tags"].as_str().into_iter().flat_map(|tags| tags.split(','));
+    list.chain(text).map(str::trim).filter(|tag| !tag.is_empty()).collect()
+}
+
+/// Returns whether the file names another default queue type for a virtual host. Nothing else is
+/// compared, because 4.3.6 resets that type if it imports an existing virtual host without one.
+fn default_queue_type_differs(desired: &Value, existing: &Value) -> bool {
+    const KEY: &str = "default_queue_type";
+    // 4.0 exports the type that a virtual host inherits from the broker outside of the metadata.
+    let existing = existing["metadata"][KEY].as_str().or(existing[KEY].as_str());
+    desired["metadata"][KEY].as_str().is_some_and(|desired| existing != Some(desired))
+}
+
+/// Compares a value of a file with the form in which a broker exports it.
+pub(super) fn is_same(value: &Value, exported: &Value) -> bool {
+    let (Some(fields), Some(exported_fields)) = (pairs(value), pairs(exported)) else {
+        return value == exported || is_exported_as(value, exported);
+    };
+    fields.len() == exported_fields.len()
+        && fields.iter().all(|(key, value)| {
+            exported_fields.get(key).is_some_and(|exported| is_same(value, exported))
+        })
+}
+
+/// Returns whether `rabbitmqctl` exports the value as this text: `[104, 105]` as "hi" on 4.3.6,
+/// `null` as "null" on 3.10.
+fn is_exported_as(value: &Value, exported: &Value) -> bool {
+    let Some(text) = exported.as_str() else { return false };
+    *value == text.chars().map(u32::from).collect::<Value>() || (value.is_null() && text == "null")
+}
+
+/// Returns an object as a map. RabbitMQ stores an object as a list of pairs, and its CLI exports
+/// that list before 4.2.6.
+pub(super) fn pairs(value: &Value) -> Option<BTreeMap<&str, &Value>> {
+    fn pair(value: &Value) -> Option<(&str, &Value)> {
+        match value.as_array()?.as_slice() {
+            [key, value] => Some((key.as_str()?, value)),
+            _ => None,
+        }
+    }
+
+    match value {
+        Value::Object(map) => Some(map.iter().map(|(key, value)| (key.as_str(), value)).collect()),
+        Value::Array(list) => list.iter().map(pair).collect(),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn finds_each_kind_that_was_added_or_changed() {
+        let entry = |limit: u32, read: &str, tags: &Value, hash: &str| {
+            json!({
+                "vhosts": [{"name": "/"}],
+                "users": [{"name": "shop", "tags": tags, "password_hash": hash}],
+                "permissions": [
+                    {"vhost": "/", "user": "shop", "configure": "", "write": "", "read": read},
+                ],
+                "policies": [{
+                    "vhost": "/",
+                    "name": "limit",
+                    "pattern": ".*",
+                    "definition": {"max-length": limit},
+                }],
+                "parameters": [{
+                    "vhost": "/",
+                    "component": "shovel",
+                    "name": "s",
+                    "value": {"src-uri": read, "ack": limit},
+                }],
+            })
+        };
+        let existing = entry(1, "", &json!([]), "AA==");
+        assert_eq!(changes(&existing, &existing), [""; 0]);
+        assert_eq!(
+            changes(&entry(1, "", &json!(""), ""), &existing),
+            [""; 0],
+            "no hash is no other password"
+        );
+        let changed = [
+            r#"~ user `shop`: tags none -> ["monitoring"]"#,
+            r#"~ permission `/ shop`: read "" -> "x""#,
+            "~ parameter `/ shovel s`: value of ack, src-uri",
+            r#"~ policy `/ limit`: definition {"max-length":1} -> {"max-length":2}"#,
+        ];
+        assert_eq!(changes(&entry(2, "x", &json!("monitoring"), "AA=="), &existing), changed);
+        assert_eq!(
+            changes(&json!({"vhosts": [{"name": "/"}, {"name": "new"}]}), &existing),
+            ["+ virtual host `new`"]
+        );
+    }
+
+    fn changes(desired: &Value, existing: &Value) -> Vec<String> {
+        let content = Definitions::select(
+            desired.as_object().unwrap().clone(),
+            "user",
+            crate::definitions::ImportPurpose::File,
+        );
+        let diff = DefinitionsDiff::for_restore(&content, &existing.into());
+        diff.added.iter().chain(&diff.changed).map(Change::to_string).collect()
+    }
+
+    #[test]
+    fn finds_a_changed_uri_and_a_removed_key_without_printing_them() {
+        let upstream = |value: Value| {
+            json!({"parameters": [
+                {"vhost": "/", "component": "federation-upstream", "name": "f", "value": value},
+            ]})
+        };
+        let existing = upstream(json!({"uri": "amqp://u:old@a", "expires": 5}));
+        for (desired, key) in [
+            (json!({"uri": "amqp://u:new@a", "expires": 5}), "uri"),
+            (json!({"uri": "amqp://u:old@a"}), "expires"),
+        ] {
+            assert_eq!(
+                changes(&upstream(desired), &existing),
+                ["~ parameter `/ federation-upstream f`: value of ".to_owned() + key]
+            );
+        }
+    }
+
+    #[test]
+    fn compares_a_default_queue_type_only_if_an_import_can_change_it() {
+        let desired = |metadata: Value| json!({"vhosts": [{"name": "a", "metadata": metadata}]});
+        let existing = |version: &str| {
+            json!({
+                "rabbit_version": version,
+                "vhosts": [{"name": "a", "default_queue_type": "quorum", "metadata": {}}],
+            })
+        };
+        let classic = desired(json!({"default_queue_type": "classic"}));
+        assert_eq!(changes(&classic, &existing("4.0.5")).len(), 1);
+        assert_eq!(changes(&classic, &existing("3.10.8")), [""; 0]);
+        assert_eq!(
+            changes(&desired(json!({"default_queue_type": "quorum"})), &existing("4.0.5")),
+            [""; 0]
+        );
+        assert_eq!(changes(&desired(json!({"description": "shop"})), &existing("4.0.5")), [""; 0]);
+    }
+
+    #[test]
+    fn accepts_values_that_rabbitmq_exports_as_text() {
+        let parameter =
+            |value: Value| json!({"global_parameters": [{"name": "g", "value": value}]});
+        let existing = parameter(json!({"list": "hi", "none": "null"}));
+        assert_eq!(
+            changes(&parameter(json!({"list": [104, 105], "none": null})), &existing),
+            [""; 0]
+        );
+        assert_eq!(changes(&parameter(json!({"list": [104], "none": null})), &existing).len(), 1);
+    }
+
+    /// Without this, mqctl would plan the same import again and again.
+    #[test]
+    fn treats_pairs_and_objects_as_equal() {
+        let parameters = |global: &Value, limits: &Value| {
+            let policy = json!({"pattern": ".*", "definition": limits});
+            json!({
+                "global_parameters": [{"name": "mqtt_default_vhosts", "value": global}],
+                "parameters": [
+                    {"vhost": "/", "component": "operator_policy", "name": "p", "value": policy},
+                ],
+            })
+        };
+        let desired = parameters(&json!({"O=client": "/"}), &json!({"max-length": 10}));
+        let lines = |global: &Value, limits: &Value| changes(&desired, &parameters(global, limits));
+        assert_eq!(lines(&json!([["O=client", "/"]]), &json!([["max-length", 10]])), [""; 0]);
+        let changed = [
+            "~ global parameter `mqtt_default_vhosts`: value of O=client",
+            "~ parameter `/ operator_policy p`: value of definition",
+        ];
+        assert_eq!(lines(&json!([]), &json!([["max-length", 11]])), changed);
+    }
+}

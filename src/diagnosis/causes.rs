@@ -1,0 +1,159 @@
+//! The findings of `mqctl doctor`, and how they are grouped by their cause.
+
+use std::cmp::Reverse;
+
+use serde::{Serialize, Serializer};
+use strum::{Display, VariantArray};
+
+use crate::error::code::ErrorCode;
+
+pub use super::finding::{Finding, Severity};
+pub(crate) use super::finding::{pods_do, with_remark};
+
+/// The layers of a release, the lowest first. Each layer needs those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, VariantArray)]
+#[strum(serialize_all = "lowercase")]
+pub enum Layer {
+    #[strum(to_string = "client and helm")]
+    Helm,
+    Release,
+    Admission,
+    #[strum(to_string = "scheduling, volumes")]
+    Scheduling,
+    Image,
+    #[strum(to_string = "container start")]
+    Start,
+    Boot,
+    Cluster,
+    Broker,
+    Access,
+    Applications,
+    Deletion,
+}
+
+impl Layer {
+    /// Returns the reads that the checks of this layer need. `kubectl get` is listed only for the
+    /// layers that need Secrets or `ConfigMaps`: if it fails for other objects, the doctor stops.
+    pub fn reads(self) -> &'static [&'static str] {
+        match self {
+            Self::Helm => &["helm list", "kubectl get secrets"],
+            Self::Admission => &["kubectl get events"],
+            Self::Release => &["kubectl get"],
+            Self::Start => &["kubectl get", "kubectl exec", "kubectl logs"],
+            Self::Boot => &["kubectl exec", "kubectl logs", "kubectl get events"],
+            Self::Cluster | Self::Broker | Self::Applications => &["kubectl exec"],
+            Self::Access => &["kubectl exec", "kubectl logs"],
+            Self::Scheduling | Self::Image | Self::Deletion => &[],
+        }
+    }
+}
+
+impl Serialize for Layer {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl Finding {
+    /// Returns whether a problem in a lower layer can cause this one. Other findings are listed on
+    /// their own.
+    fn may_follow(&self) -> bool {
+        let follows = matches!(
+            self.code,
+            ErrorCode::BootMnesia
+                | ErrorCode::KhepriLeader
+                | ErrorCode::Inconsistent
+                | ErrorCode::Dns
+                | ErrorCode::ProbeKill
+                | ErrorCode::NotReady
+                | ErrorCode::Split
+                | ErrorCode::Partition
+                | ErrorCode::MetadataStore
+                | ErrorCode::StreamCoordinator
+                | ErrorCode::QqLeaderless
+                | ErrorCode::QqMembers
+                | ErrorCode::StoppedQ
+        );
+        follows && !self.forecast
+    }
+}
+
+/// A finding with its layer and its consequences.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct FindingGroup {
+    pub layer: Layer,
+    #[serde(flatten)]
+    pub finding: Finding,
+    pub consequences: Vec<Finding>,
+}
+
+/// Groups the findings, errors first. Possible consequences are listed under the first error of the
+/// lowest layer that has one.
+pub fn group_by_cause(mut findings: Vec<(Layer, Finding)>) -> Vec<FindingGroup> {
+    findings.sort_by_key(|(layer, finding)| (Reverse(finding.severity), finding.forecast, *layer));
+    let lowest = findings.iter().find(|(_, finding)| finding.is_error()).map(|(layer, _)| *layer);
+    // `NotReady` does not name a cause, so any other error in the same layer explains it.
+    let is_cause_known = findings.iter().any(|(layer, finding)| {
+        Some(*layer) == lowest && finding.is_error() && finding.code != ErrorCode::NotReady
+    });
+
+    let mut groups = Vec::new();
+    let mut consequences = Vec::new();
+    for (layer, finding) in findings {
+        let is_above_cause = lowest.is_some_and(|lowest| layer > lowest);
+        let is_explained = finding.code == ErrorCode::NotReady && is_cause_known;
+        if finding.may_follow() && (is_above_cause || is_explained) {
+            consequences.push(finding);
+        } else {
+            groups.push(FindingGroup { layer, finding, consequences: Vec::new() });
+        }
+    }
+
+    if let Some(cause) = groups.iter_mut().find(|group| group.finding.is_error()) {
+        cause.consequences = consequences;
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn codes(findings: Vec<(Layer, Finding)>) -> Vec<(ErrorCode, Vec<ErrorCode>)> {
+        let mut codes = Vec::new();
+        for group in group_by_cause(findings) {
+            let consequences = group.consequences.iter().map(|finding| finding.code).collect();
+            codes.push((group.finding.code, consequences));
+        }
+        codes
+    }
+
+    #[test]
+    fn lists_independent_findings_separately() {
+        let findings = vec![
+            (Layer::Broker, Finding::error(ErrorCode::DiskAlarm, "")),
+            (Layer::Broker, Finding::error(ErrorCode::StoppedQ, "")),
+            (Layer::Image, Finding::error(ErrorCode::Img, "")),
+            (Layer::Release, Finding::warning(ErrorCode::TwoNodes, "")),
+        ];
+        let expected = [
+            (ErrorCode::Img, vec![ErrorCode::StoppedQ]),
+            (ErrorCode::DiskAlarm, vec![]),
+            (ErrorCode::TwoNodes, vec![]),
+        ];
+        assert_eq!(codes(findings), expected);
+    }
+
+    #[test]
+    fn a_forecast_is_no_consequence() {
+        let findings = vec![
+            (Layer::Boot, Finding::forecast(ErrorCode::Dns, "")),
+            (Layer::Boot, Finding::error(ErrorCode::Inconsistent, "")),
+            (Layer::Start, Finding::error(ErrorCode::Cookie, "")),
+        ];
+        assert_eq!(
+            codes(findings),
+            [(ErrorCode::Cookie, vec![ErrorCode::Inconsistent]), (ErrorCode::Dns, vec![])]
+        );
+    }
+}

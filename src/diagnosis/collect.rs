@@ -1,0 +1,318 @@
+//! Reads Helm, the Kubernetes objects, the logs and every broker in parallel, for `mqctl doctor`.
+//!
+//! A bundle contains all that passes through `context.tools` here. Other values that depend on this
+//! computer or on the time must pass through `remember`.
+
+use anyhow::{Result, bail};
+use serde_json::Value;
+
+use super::evidence::probe_script::doctor_script;
+use super::evidence::read_brokers::{
+    PodOutput, ProbeOutput, all_pods, probe_held_back_pod, run_in_parallel,
+};
+use super::evidence::{long_log, unread};
+use super::health::silent_nodes;
+use super::rules::{logged, missing_objects};
+use super::snapshot::{Snapshot, SnapshotInput};
+use super::user_logins;
+use crate::context::Context;
+use crate::helm;
+use crate::kube::kubectl;
+use crate::kube::objects::{self, Event};
+use crate::live::applications::Addresses;
+use crate::live::failed_read::FailedRead;
+use crate::live::journal;
+use crate::live::observe::{StateQuery, fetch_volume_nodes};
+use crate::live::preview::render::render_chart;
+use crate::live::references::{self, MissingReference, Planned};
+use crate::live::state::helm_records::{self, HelmRecords};
+use crate::live::state::{BrokerPod, ClusterState, Existence, PodState};
+use crate::profile::Release;
+use crate::rabbitmq::log::trusted::{self, LOG_LINES};
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+use crate::system::{character_codes, yaml};
+
+/// The release to diagnose, and the secrets that its brokers are compared with.
+pub(crate) struct DoctorInput<'a> {
+    pub(crate) release: &'a Release,
+    /// The secrets from the profile's sources; without a secrets file, those of the Secret in the
+    /// cluster.
+    pub(crate) secrets: &'a SecretStore,
+}
+
+/// Reads the release once. Starts three child processes and one for each pod, all in parallel,
+/// because the names of the pods are known beforehand. Starts more only if the brokers have
+/// clients, if a pod is not ready, if
+/// the StatefulSet is scaled to zero, or if the Helm record names an API that not every cluster
+/// serves.
+///
+/// # Errors
+/// The cluster is unreachable, the permission to read it is missing, or the user presses Ctrl-C.
+pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snapshot> {
+    let DoctorInput { release, secrets } = *input;
+    let Release { target, names, .. } = release;
+
+    let query = StateQuery::new(release, &[]);
+    let replies = run_first_calls(context, input, &query)?;
+    context.stop_if_interrupted()?;
+    let [helm, get, logs, probes @ ..] = &replies[..] else { bail!("an answer is missing") };
+
+    let (mut state, mut failed) = query.read_objects(get, probes)?;
+    journal::verify(&context.tools, release, &mut state)?;
+    if let Some(release) = &state.with_real_names(release) {
+        return examine(context, &DoctorInput { release, secrets });
+    }
+
+    state.expire_stale_lease(context.now());
+    if let Some(lease) = &mut state.lease {
+        lease.is_expired = context.tools.remember("leaseIsExpired", lease.is_expired);
+    }
+    failed.extend(read_helm_release(context, release, helm, &mut state));
+    silent_nodes::mark(&mut state.pods, &names.pods, probes);
+    let logs = if state.lost_pods().is_empty() {
+        logs
+    } else {
+        let of_others = kubectl::logs(&state.reachable(target), Some(LOG_LINES));
+        &context.tools.run(&of_others, &SecretStore::default())?
+    };
+    failed.extend(unread::logs_failure(logs, &state.pods, &names.container));
+
+    let pods = all_pods(names, &state);
+    let probes = pods.iter().zip(probes).map(|(pod, reply)| Some(ProbeOutput::new(pod, reply)));
+    let mut outputs = PodOutput {
+        logs: [logs.stdout.to_string(), String::new()],
+        probes: probes.collect(),
+        failed,
+    };
+    fetch_unready_details(context, release, &mut state, &mut outputs)?;
+    fetch_volume_nodes(&context.tools, release, &mut state)?;
+
+    let mut objects = kubectl::items(get);
+    if state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
+        // This copy shows who scaled the StatefulSet. It is first, because the rules use the first
+        // object of a name.
+        let reply =
+            context.tools.run(&kubectl::get_with_managers(target), &SecretStore::default())?;
+        objects.splice(0..0, kubectl::items(&reply));
+    }
+
+    long_log::complete(context, target, &state, secrets, &mut outputs.logs)?;
+    for logs in &mut outputs.logs {
+        // Decoding joins lines. Afterwards their number no longer shows whether a log was cut.
+        let whole_events = without_cut_events(logs, &pods, &names.container);
+        *logs = state.redact(secrets, &character_codes::long_log_as_text(&whole_events));
+    }
+
+    let now = context.tools.remember("time", Timestamp(context.now().as_second()));
+    let answers = SnapshotInput { state, objects, outputs, now };
+    let mut snapshot = Snapshot::new(answers, release, secrets);
+    snapshot.applications.addresses = fetch_addresses(context, &snapshot);
+    if !missing_objects::waiting_brokers(&snapshot).is_empty() {
+        // The calls return the contents of Secrets, which must stay out of a bundle.
+        let fetch = || fetch_missing_references(context, release, &snapshot.cluster);
+        snapshot.missing_references = context.tools.remember_only("missingReferences", fetch);
+    }
+    if !release.profile.users.is_empty() {
+        // Someone who may not read the Secrets still gets all other findings.
+        let fetch = || {
+            user_logins::find_refused(&context.tools, release, &snapshot.cluster)
+                .unwrap_or_default()
+        };
+        snapshot.refused_users = context.tools.remember_only("refusedUsers", fetch);
+    }
+    Ok(snapshot)
+}
+
+/// Runs the check that an upgrade would run, so that no fix recommends an upgrade that it refuses.
+/// If the check fails, the messages of Kubernetes still name the first missing object.
+fn fetch_missing_references(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Vec<MissingReference> {
+    let objects = render_profile(context, release, state).unwrap_or_default();
+    let rendered = references::rendered_set(release, &objects);
+    let Some(set) = rendered.as_ref().or(state.stateful_set_spec()) else { return Vec::new() };
+
+    let planned = Planned::by_deploy(release, &objects, &[]);
+    let report = references::check(&context.tools, &release.target, set, &planned);
+    report.map(|report| report.missing).unwrap_or_default()
+}
+
+fn render_profile(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Option<Vec<Value>> {
+    if release.profile.discovered.is_some() {
+        return None;
+    }
+    let reply = render_chart(&context.tools, &context.cache().ok()?, release, state).ok()?;
+    reply.success().then(|| yaml::parse_documents(&reply.stdout))
+}
+
+/// Finds the pods of the clients. A bundle gets nothing of other pods.
+fn fetch_addresses(context: &Context, snapshot: &Snapshot) -> Addresses {
+    let clients = snapshot.applications.traffic.clients.keys();
+    let mut addresses: Vec<String> = clients.map(|client| client.address.clone()).collect();
+    for broker in snapshot.running() {
+        let refusals = logged::refusals(&broker.untrusted_logs[0], snapshot.now);
+        addresses.extend(refusals.map(|(address, _)| address));
+    }
+    if addresses.is_empty() {
+        return Addresses::default();
+    }
+
+    let fetch = || Addresses::fetch(context, &snapshot.target).only(&addresses);
+    context.tools.remember_only("addresses", fetch)
+}
+
+/// Gives up the calls that hang because a node does not answer. One call reads all logs.
+fn run_first_calls(
+    context: &Context,
+    input: &DoctorInput<'_>,
+    query: &StateQuery<'_>,
+) -> Result<Vec<CommandOutput>> {
+    const LOGS: usize = 2;
+    let Release { target, names, .. } = input.release;
+    let mut give_up = |so_far: &[CommandOutput]| {
+        let silent = silent_nodes::find(&context.tools, target, &names.pods, &so_far[LOGS + 1..]);
+        silent.into_iter().flat_map(|pod| [LOGS, LOGS + 1 + pod]).collect()
+    };
+
+    let calls = first_calls(context, input, query);
+    let patience = silent_nodes::PATIENCE;
+    context
+        .tools
+        .run_all_watching(&calls, input.secrets, patience, &mut give_up)
+        .into_iter()
+        .collect()
+}
+
+/// The calls for Helm, the objects and the logs, then one probe for each pod.
+fn first_calls(
+    context: &Context,
+    input: &DoctorInput<'_>,
+    query: &StateQuery<'_>,
+) -> Vec<CommandSpec> {
+    let DoctorInput { release, secrets } = *input;
+    let Release { profile, target, names } = release;
+
+    let mut calls = vec![
+        records_call(context, release).unwrap_or_else(|| helm::list(target)),
+        query.get(),
+        kubectl::logs(target, Some(LOG_LINES)),
+    ];
+    for pod in &names.pods {
+        let script = doctor_script(pod, names, &profile.credentials.username, secrets);
+        calls.push(kubectl::exec_script(target, pod, &names.container, script));
+    }
+    calls
+}
+
+/// Returns the call that reads the Helm records of an external chart. They contain what `helm list`
+/// prints, and also show whether Helm can use them. Returns `None` for the built-in chart, and if
+/// Helm does not store its records in Secrets: then the doctor calls `helm list`.
+fn records_call(context: &Context, release: &Release) -> Option<CommandSpec> {
+    let call = helm_records::call(release)?;
+
+    let has_other_driver = context
+        .variable("HELM_DRIVER")
+        .is_some_and(|driver| !matches!(driver.as_str(), "secret" | "secrets"));
+    if context.tools.remember("hasOtherHelmDriver", has_other_driver) {
+        return None;
+    }
+    Some(call)
+}
+
+/// Adds the Helm release to `state`, or returns why it could not be read.
+fn read_helm_release(
+    context: &Context,
+    release: &Release,
+    reply: &CommandOutput,
+    state: &mut ClusterState,
+) -> Option<FailedRead> {
+    const RECORDS: &str = "kubectl get secrets";
+
+    let (read, records) = if records_call(context, release).is_none() {
+        let listed = helm::read_list(reply);
+        ("helm list", listed.map(|release| HelmRecords { release, ..HelmRecords::default() }))
+    } else if kubectl::is_whole_list(reply) {
+        (RECORDS, helm_records::read(&context.tools, &release.target, reply))
+    } else {
+        return Some(FailedRead::from_reply(RECORDS, reply));
+    };
+
+    match records {
+        Ok(records) => {
+            state.release = Existence::read(records.release);
+            state.unusable_record = records.unusable.into_iter().next();
+            state.lost_release(&release.target)
+        }
+        Err(error) => Some(FailedRead::from_error(read, error)),
+    }
+}
+
+/// Reads what is only needed if pods are not ready: logs of earlier containers, pods at the start
+/// gate, and events.
+fn fetch_unready_details(
+    context: &Context,
+    release: &Release,
+    state: &mut ClusterState,
+    outputs: &mut PodOutput,
+) -> Result<()> {
+    let Release { target, names, .. } = release;
+    let pods = all_pods(names, state);
+    let held_back: Vec<(usize, &BrokerPod)> =
+        pods.iter().enumerate().filter(|(_, pod)| pod.state == PodState::HeldBack).collect();
+    let unready: Vec<&BrokerPod> = pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
+    // An earlier container only matters if its pod is not ready now. For a healthy pod, the call
+    // would be wasted. A running container may have restarted since its pod was read.
+    let needs_previous_logs = unready.iter().any(|pod| pod.restarts > 0 || pod.is_running());
+    let needs_events = needs_previous_logs || (state.stateful_set.is_some() && !unready.is_empty());
+
+    let mut calls = Vec::new();
+    for (_, pod) in &held_back {
+        calls.push(probe_held_back_pod(target, names, &pod.name));
+    }
+    if needs_previous_logs {
+        calls.push(kubectl::previous_logs(&state.reachable(target), Some(LOG_LINES)));
+    }
+    if needs_events {
+        calls.push(kubectl::list_all(target, "events"));
+        calls.push(kubectl::list_node_events(target));
+    }
+
+    let mut replies = run_in_parallel(context, &calls, &SecretStore::default())?.into_iter();
+    for (index, pod) in held_back {
+        outputs.probes[index] = replies.next().map(|reply| ProbeOutput::new(pod, &reply));
+    }
+    if needs_previous_logs && let Some(logs) = replies.next() {
+        outputs.logs[1] = logs.stdout.to_string();
+    }
+    if let Some(reply) = replies.next() {
+        match objects::read_all(&reply) {
+            Ok(events) if kubectl::is_whole_list(&reply) => state.events = events,
+            _ => outputs.failed.push(FailedRead::from_reply("kubectl get events", &reply)),
+        }
+    }
+    // Many users may read only their own namespace, so a refusal is no failed read.
+    if let Some(reply) = replies.next() {
+        let events = objects::read_all::<Event>(&reply).unwrap_or_default();
+        state.events.extend(events.into_iter().filter(Event::is_about_node));
+    }
+    Ok(())
+}
+
+fn without_cut_events(logs: &str, pods: &[BrokerPod], container: &str) -> String {
+    let mut whole_events = String::new();
+    for pod in pods {
+        let prefix = long_log::line_prefix(pod, container);
+        let lines: Vec<&str> = logs.lines().filter(|line| line.starts_with(&prefix)).collect();
+        whole_events += &trusted::without_cut_event(&lines.join("\n"));
+        whole_events.push('\n');
+    }
+    whole_events
+}

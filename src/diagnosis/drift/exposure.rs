@@ -1,0 +1,206 @@
+//! The Service for clients outside the cluster as the profile describes it, and how the existing
+//! one differs.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::{Difference, DriftInput, DriftKind, Remedy};
+use crate::kube::objects::{self, Service};
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::live::state::external_service::{EXPOSURE_DIGEST, describe_port};
+use crate::profile::Release;
+use crate::profile::exposure::{Exposure, ServiceType, SourceRange};
+use crate::system::digest;
+use crate::text::mqctl;
+
+/// The default time limit for an external address. A load balancer gets one within seconds, and on
+/// some clouds within a minute.
+pub const LIMIT: Duration = Duration::from_secs(120);
+
+/// The exposure that the user requests for a release.
+pub struct ExposeInput<'a> {
+    pub release: &'a Release,
+    pub state: &'a ClusterState,
+    pub exposure: &'a Exposure,
+    /// The time limit for the external address.
+    pub timeout: Duration,
+}
+
+/// Reports an external Service that is missing or differs from the profile.
+pub(super) fn external_service(input: &DriftInput<'_>) -> Option<Difference> {
+    let name = &input.release.names.external_service;
+    let changes = differences_to_profile(input.release, input.state)?;
+
+    let message = if changes.is_empty() {
+        format!("Service {name} is missing")
+    } else {
+        format!("the profile wants Service {name} with {}", changes.join("; "))
+    };
+    let remedy = Remedy::Command(mqctl!["expose", input.profile().name].into());
+    Some(Difference::new(DriftKind::Exposure, format!("Service/{name}"), message, remedy))
+}
+
+/// How mqctl's external Service differs from the profile. The list is empty if the Service is
+/// missing. `None` means no difference: the Service matches, the profile wants none, or the Service
+/// has another owner.
+pub(crate) fn differences_to_profile(
+    release: &Release,
+    state: &ClusterState,
+) -> Option<Vec<String>> {
+    let exposure = release.profile.expose.as_ref()?;
+    let Some(live) = &state.external else { return Some(Vec::new()) };
+    if !live.is_managed_by_mqctl() {
+        return None;
+    }
+
+    let input = ExposeInput { release, state, exposure, timeout: LIMIT };
+    let changes = differences(live, &input, &manifest(&input));
+    (!changes.is_empty()).then_some(changes)
+}
+
+/// Reports each Service that requests an address and does not have it: that of mqctl, and those of
+/// the chart.
+pub(super) fn addresses(input: &DriftInput<'_>) -> Vec<Difference> {
+    let services = input.state.external.iter().chain(&input.state.open_services);
+    services.filter_map(|service| missing_address(service, &input.release.target)).collect()
+}
+
+/// Kubernetes accepts any `loadBalancerIP`. The load balancer may ignore it, for example if the
+/// address is taken.
+pub(crate) fn missing_address(service: &Service, target: &Target) -> Option<Difference> {
+    let name = &service.metadata.name;
+    let requested = service.unassigned_ip()?;
+    let addresses = service.load_balancer_addresses();
+    let assigned = (!addresses.is_empty()).then(|| addresses.join(" and "));
+
+    let message = match &assigned {
+        Some(other) => format!("Service {name} has the address {other} instead of {requested}"),
+        None => format!("Service {name} does not have the address {requested} yet"),
+    };
+    let describe = target.kubectl(&["describe", "service", name]);
+
+    Some(Difference {
+        kind: DriftKind::Address,
+        subject: format!("Service/{name}"),
+        desired: Some(requested.to_owned()),
+        found: assigned,
+        message,
+        remedy: Remedy::Command(describe.comment("shows the load balancer's events")),
+    })
+}
+
+pub(crate) fn ranges(ranges: &[SourceRange]) -> Vec<String> {
+    ranges.iter().map(ToString::to_string).collect()
+}
+
+pub(crate) fn is_exposed(port: &str, exposure: &Exposure) -> bool {
+    exposure.ports.iter().any(|exposed| exposed.name() == port)
+}
+
+/// The manifest of the external Service. It refers to the brokers' ports by number, so that a
+/// listener can be exposed even if the chart gives its port no name.
+pub(crate) fn manifest(input: &ExposeInput<'_>) -> Value {
+    let Release { profile, target, names } = input.release;
+    let exposure = input.exposure;
+
+    let mut ports = Vec::new();
+    for port in &exposure.ports {
+        ports.push(json!({
+            "name": port.name(),
+            "port": port.number(),
+            "protocol": "TCP",
+            "targetPort": port.number(),
+        }));
+    }
+
+    let mut spec = json!({
+        "type": exposure.kind.name(),
+        "selector": profile.pod_labels(),
+        "ports": ports,
+        "publishNotReadyAddresses": false,
+    });
+    if exposure.kind == ServiceType::LoadBalancer {
+        spec["loadBalancerSourceRanges"] = json!(ranges(&exposure.source_ranges));
+    }
+    if let Some(ip) = exposure.ip {
+        spec["loadBalancerIP"] = json!(ip);
+    }
+
+    // Clients outside the cluster get the same IP families as those inside.
+    if let Some(service) = profile.values.get("service")
+        && let Some(policy) = service["ipFamilyPolicy"].as_str()
+        && !policy.is_empty()
+    {
+        spec["ipFamilyPolicy"] = json!(policy);
+    }
+
+    let mut annotations = json!(exposure.annotations);
+    let applied = [spec.to_string(), annotations.to_string()];
+    annotations[EXPOSURE_DIGEST] =
+        json!(digest::sha256_prefix(applied.iter().map(String::as_bytes), 16));
+
+    json!({
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {
+            "name": names.external_service,
+            "namespace": target.namespace,
+            "labels": target.own_labels(),
+            "annotations": annotations,
+        },
+        "spec": spec,
+    })
+}
+
+/// How an existing Service differs from the requested one, in words. The list is empty if it
+/// matches.
+pub(crate) fn differences(
+    live: &Service,
+    input: &ExposeInput<'_>,
+    manifest: &Value,
+) -> Vec<String> {
+    let exposure = input.exposure;
+    let mut changes = Vec::new();
+
+    if live.service_type() != exposure.kind.name() {
+        changes.push(format!("type {} instead of {}", exposure.kind.name(), live.service_type()));
+    }
+
+    let ports: Vec<String> = exposure.ports.iter().map(|port| port.name().to_owned()).collect();
+    let live_ports: Vec<String> = live.spec.ports.iter().map(describe_port).collect();
+    if ports.len() != live_ports.len() || !ports.iter().all(|port| live_ports.contains(port)) {
+        changes.push(format!("ports {} instead of {}", list(&ports), list(&live_ports)));
+    }
+
+    let ranges = ranges(&exposure.source_ranges);
+    let live_ranges = &live.spec.load_balancer_source_ranges;
+    if *live_ranges != ranges {
+        changes.push(format!("source ranges {} instead of {}", list(&ranges), list(live_ranges)));
+    }
+
+    let live_ip = live.spec.load_balancer_ip.as_deref().unwrap_or("any");
+    if let Some(ip) = exposure.ip.map(|ip| ip.to_string())
+        && ip != live_ip
+    {
+        changes.push(format!("IP {ip} instead of {live_ip}"));
+    }
+
+    if json!(live.spec.selector) != manifest["spec"]["selector"] {
+        changes.push("selector for the brokers instead of another".to_owned());
+    }
+    if live.spec.publish_not_ready_addresses {
+        changes.push("endpoints of ready brokers instead of all brokers".to_owned());
+    }
+
+    let digest = objects::annotation(manifest, EXPOSURE_DIGEST);
+    if changes.is_empty() && live.metadata.annotation(EXPOSURE_DIGEST) != digest {
+        changes.push("other IP or annotations".to_owned());
+    }
+    changes
+}
+
+fn list(words: &[String]) -> String {
+    if words.is_empty() { "none".to_owned() } else { words.join(" and ") }
+}

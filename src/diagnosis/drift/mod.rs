@@ -1,0 +1,123 @@
+//! Differences between a release and its profile (drift): in the revision, the objects and the
+//! brokers. Each difference is reported once, with its remedy.
+
+use serde_json::{Value, json};
+
+use crate::definitions::Definitions;
+use crate::live::state::ClusterState;
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::{BrokerStatus, Detail, StatusQuery};
+use crate::text::{Style, text};
+use crate::ui::page::Page;
+
+pub use difference::{Difference, DriftKind, Remedy};
+pub(crate) use objects::{
+    claims_to_move, policy, replicas, requests_size, storage, storage_class, username,
+};
+pub(crate) use settings::{awaiting_restart, is_lacking};
+
+mod broker;
+pub mod difference;
+pub mod exposure;
+mod objects;
+mod settings;
+
+/// A profile, and the state of the cluster that it is compared with.
+pub(crate) struct DriftInput<'a> {
+    pub(crate) release: &'a Release,
+    pub(crate) state: &'a ClusterState,
+    /// The answer of each broker that could be asked, by pod name.
+    pub(crate) answers: Vec<(&'a str, &'a BrokerStatus)>,
+    /// The content of the profile's definitions file, if there is one and it can be read.
+    pub(crate) definitions: Option<Definitions>,
+}
+
+impl DriftInput<'_> {
+    /// The differences to report. A release that is not installed, or has no profile, has none.
+    pub(crate) fn differences(&self) -> Vec<Difference> {
+        if self.state.stateful_set.is_none() || self.profile().discovered.is_some() {
+            return Vec::new();
+        }
+        let mut differences = self.all();
+
+        // Another image in the StatefulSet already explains another version.
+        if differences.iter().any(|difference| difference.kind == DriftKind::Image) {
+            differences.retain(|difference| {
+                difference.kind != DriftKind::Versions || !difference.needs_profile_change()
+            });
+        }
+        differences
+    }
+
+    /// The differences with which an installation or an upgrade that has just run has failed.
+    pub(crate) fn unmet(&self) -> Vec<Difference> {
+        self.all()
+            .into_iter()
+            .filter(Difference::fails_upgrade)
+            .map(|difference| difference.despite_upgrade(self.profile()))
+            .collect()
+    }
+
+    fn all(&self) -> Vec<Difference> {
+        [objects::differences(self), broker::differences(self), settings::differences(self)]
+            .concat()
+    }
+
+    fn profile(&self) -> &Profile {
+        &self.release.profile
+    }
+
+    /// The subject of a difference in the StatefulSet or in all its brokers.
+    fn stateful_set_subject(&self) -> String {
+        format!("StatefulSet/{}", self.release.target.stateful_set)
+    }
+}
+
+/// The query for all that is needed to compare a broker with the profile and its definitions.
+pub(crate) fn status_query(profile: &Profile, definitions: Option<&Definitions>) -> StatusQuery {
+    let defined = definitions.map(|_| Detail::Defined);
+    StatusQuery::default().comparing(profile.broker_settings()).with(defined)
+}
+
+/// Whether an upgrade would remove a difference that the comparison of the values does not show.
+pub(crate) fn upgrade_fixes_drift(release: &Release, state: &ClusterState) -> bool {
+    let input = DriftInput { release, state, answers: Vec::new(), definitions: None };
+    input.differences().iter().any(|difference| {
+        difference.is_fixed_by_upgrade()
+            && !matches!(difference.kind, DriftKind::Values | DriftKind::Secret)
+    })
+}
+
+/// The drift section of a page. It is empty if there are no differences.
+pub(crate) fn page(differences: &[Difference]) -> Page {
+    let mut page = Page::new();
+    if differences.is_empty() {
+        return page;
+    }
+
+    page.line("drift: differences from the profile, and how to fix them");
+    for difference in differences {
+        let side = format!("  {:<7}  ", difference.kind.side());
+        let fix = text![" ".repeat(side.len()), Style::Label.text("fix:"), " "];
+        page.fact(side, &difference.message);
+        page.fact(fix, difference.remedy.text());
+    }
+    page
+}
+
+pub(crate) fn to_json<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> Value {
+    differences
+        .into_iter()
+        .map(|difference| {
+            json!({
+                "kind": difference.kind,
+                "with": difference.kind.side(),
+                "subject": difference.subject,
+                "desired": difference.desired,
+                "found": difference.found,
+                "message": difference.message,
+                "fix": difference.remedy.to_paste(),
+            })
+        })
+        .collect()
+}

@@ -1,0 +1,431 @@
+//! Differences between the profile and the release's revision and objects. A field that an object
+//! lacks is not a difference, because only the API server fills in all defaults.
+
+use super::{Difference, DriftInput, DriftKind, Remedy, exposure};
+use crate::chart::{self, ChartRef};
+use crate::live::state::{BrokerSet, ClusterState, VolumeClaim};
+use crate::profile::helm::expected_digest;
+use crate::profile::{Image, Profile};
+use crate::system::units::{count, parse_bytes, readable_size};
+use crate::text::mqctl;
+
+pub(super) fn differences(input: &DriftInput<'_>) -> Vec<Difference> {
+    let Some(set) = &input.state.stateful_set else { return Vec::new() };
+
+    let single = [
+        values(input, set),
+        username(input),
+        replicas(input, set),
+        image(input, set),
+        policy(input, set),
+        storage(input, Some(set)),
+        storage_class(input, Some(set)),
+        headless_service(input),
+        secret(input),
+        exposure::external_service(input),
+        paused_operator(input),
+        owned_claims(input),
+    ];
+
+    let mut differences: Vec<Difference> = single.into_iter().flatten().collect();
+    differences.extend(services(input));
+    differences.extend(capacities(input));
+    differences.extend(exposure::addresses(input));
+    differences
+}
+
+/// Reports that the last revision was made with other values. The built-in chart stores a digest of
+/// them. The checks below report the image, the replicas and the storage, so a digest that differs
+/// only in these is accepted.
+fn values(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
+    let profile = input.profile();
+    if profile.chart != ChartRef::Builtin {
+        return None;
+    }
+
+    let live = set.values_digest.as_deref()?;
+    let desired = values_digest(profile);
+    if live == desired || live == values_digest(&as_deployed(profile, set)) {
+        return None;
+    }
+
+    let difference = Difference::new(
+        DriftKind::Values,
+        format!("release/{}", input.release.target.release),
+        "the last revision has other values, or comes from another mqctl version",
+        Remedy::helm_upgrade(profile),
+    );
+    Some(difference.between(desired, live))
+}
+
+fn values_digest(profile: &Profile) -> String {
+    expected_digest(&profile.chart_values()).unwrap_or_default().to_owned()
+}
+
+/// The profile with the image, the replicas and the storage of the existing StatefulSet.
+fn as_deployed(profile: &Profile, set: &BrokerSet) -> Profile {
+    let mut deployed = profile.clone();
+    deployed.replicas = set.replicas;
+
+    let image = image_of(set, &profile.names().container);
+    if let Some((repository, tag)) = image.and_then(split_image) {
+        deployed.image = Image { repository: repository.to_owned(), tag: tag.to_owned() };
+    }
+    if let Some(size) = template_size(set).and_then(|size| size.parse().ok()) {
+        deployed.storage.size = size;
+        deployed.storage.class = template_class(set).map(str::to_owned);
+    }
+    deployed
+}
+
+/// Reports another first user. RabbitMQ creates it on blank volumes only, so the profile has to
+/// change.
+pub(crate) fn username(input: &DriftInput<'_>) -> Option<Difference> {
+    let desired = &input.profile().credentials.username;
+    let live = input.state.secret_annotations.username.as_ref()?;
+    if live == desired {
+        return None;
+    }
+
+    let difference = Difference::new(
+        DriftKind::Username,
+        format!("user/{live}"),
+        format!("the release was installed with the user `{live}`, the profile wants `{desired}`"),
+        Remedy::Profile(format!("credentials: {{username: {live}}}")),
+    );
+    Some(difference.between(desired, live))
+}
+
+/// Reports another number of replicas. During a recovery some brokers may be held back, so nothing
+/// is reported. For a stopped cluster, the number before the stop counts.
+pub(crate) fn replicas(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
+    let live = input.state.journal.stop.as_ref().map_or(set.replicas, |stopped| stopped.replicas);
+    let desired = input.profile().replicas;
+    if desired == live || live == 0 || input.state.journal.recovery.is_some() {
+        return None;
+    }
+
+    let difference = Difference::new(
+        DriftKind::Replicas,
+        input.stateful_set_subject(),
+        format!("the StatefulSet has {}, the profile wants {desired}", count(live, "broker")),
+        Remedy::helm_upgrade(input.profile()),
+    );
+    Some(difference.between(desired.to_string(), live.to_string()))
+}
+
+/// Reports another image. External charts add a registry of their own, so for them only the last
+/// part of the repository and the tag are compared.
+fn image(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
+    let Image { repository, tag } = &input.profile().image;
+    let live = image_of(set, &input.release.target.container)?;
+    let (live_repository, live_tag) = split_image(live)?;
+
+    let is_same_repository = match input.profile().chart {
+        ChartRef::Builtin => live_repository == repository,
+        ChartRef::External(_) => {
+            live_repository.rsplit('/').next() == repository.rsplit('/').next()
+        }
+    };
+    if is_same_repository && live_tag == tag {
+        return None;
+    }
+
+    let desired = format!("{repository}:{tag}");
+    let difference = Difference::new(
+        DriftKind::Image,
+        input.stateful_set_subject(),
+        format!("the StatefulSet runs {live}, the profile wants {desired}"),
+        Remedy::helm_upgrade(input.profile()),
+    );
+    Some(difference.between(desired, live))
+}
+
+fn image_of<'a>(set: &'a BrokerSet, container: &str) -> Option<&'a str> {
+    set.pod_spec().container(container)?.image.as_deref()
+}
+
+/// Splits an image into repository and tag. A digest belongs to the tag. The colon before a
+/// registry's port does not start a tag.
+fn split_image(image: &str) -> Option<(&str, &str)> {
+    let end = image.find('@').unwrap_or(image.len());
+    let (repository, _) = image[..end].rsplit_once(':').filter(|(_, tag)| !tag.contains('/'))?;
+    Some((repository, &image[repository.len() + 1..]))
+}
+
+/// Reports another `podManagementPolicy`. Either a recovery has set it to `Parallel` and the
+/// profile does not say so yet, or the profile has changed since the installation.
+pub(crate) fn policy(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
+    let profile = input.profile();
+    let desired = if profile.is_parallel() { chart::PARALLEL } else { "OrderedReady" };
+    let live = set.spec.pod_management_policy.as_deref()?;
+    if live == desired {
+        return None;
+    }
+
+    let message = match profile.parallel_reason() {
+        Some(why) => format!("the StatefulSet is {live}, and {why}"),
+        None => format!("the StatefulSet is {live}, the profile wants {desired}"),
+    };
+    let remedy = if set.parallel {
+        Remedy::Profile(profile.parallel_setting())
+    } else {
+        recreate_stateful_set(profile)
+    };
+
+    let subject = input.stateful_set_subject();
+    let difference = Difference::new(DriftKind::PodManagementPolicy, subject, message, remedy);
+    Some(difference.between(desired, live))
+}
+
+/// The remedy for an immutable field.
+fn recreate_stateful_set(profile: &Profile) -> Remedy {
+    let upgrade = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
+    Remedy::Command(upgrade.comment("its pods keep running"))
+}
+
+/// Reports another storage size: of the existing volumes or, if there are none, of the volume claim
+/// template.
+pub(crate) fn storage(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option<Difference> {
+    let profile = input.profile();
+    let desired = &profile.storage.size;
+    let differs = |size: &str| parse_bytes(size).is_some_and(|bytes| bytes != desired.bytes());
+
+    // Volumes cannot shrink. A larger one therefore decides what the profile can say.
+    let mut claims: Vec<&VolumeClaim> =
+        input.state.claims.iter().filter(|claim| differs(&claim.size())).collect();
+    let is_larger =
+        |claim: &&VolumeClaim| claim.requested_bytes().is_some_and(|bytes| bytes > desired.bytes());
+    if claims.iter().any(is_larger) {
+        claims.retain(is_larger);
+    }
+
+    let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    let (live, volumes_have) = match claims.as_slice() {
+        [] if input.state.claims.is_empty() => {
+            let size = template_size(set?).filter(|size| differs(size))?;
+            (size, "volumes of the StatefulSet have".to_owned())
+        }
+        [] => return None,
+        [only] => (only.size(), format!("volume {} has", only.metadata.name)),
+        [first, ..] => (first.size(), format!("volumes {} have", names.join(", "))),
+    };
+
+    let mut message = format!("{volumes_have} {live}, the profile wants {desired}");
+    let remedy = if let Some(remedy) = move_volumes(input) {
+        remedy
+    } else if parse_bytes(&live).is_some_and(|bytes| bytes > desired.bytes()) {
+        message += ", and volumes cannot shrink";
+        Remedy::Profile(format!("storage: {{size: {live}}}"))
+    } else {
+        Remedy::upgrade_command(profile)
+    };
+
+    let subject = match names.first() {
+        Some(claim) => format!("PersistentVolumeClaim/{claim}"),
+        None => input.stateful_set_subject(),
+    };
+    let difference = Difference::new(DriftKind::Storage, subject, message, remedy);
+    Some(difference.between(desired.as_str(), live))
+}
+
+/// The claims of running brokers that have another class than the profile, or are larger.
+///
+/// A claim that someone has enlarged by hand stays: only a change of the profile begins a move.
+pub(crate) fn claims_to_move<'a>(
+    profile: &Profile,
+    state: &'a ClusterState,
+) -> Vec<&'a VolumeClaim> {
+    let Some(set) = state.stateful_set.as_ref().filter(|_| !state.needs_adoption()) else {
+        return Vec::new();
+    };
+
+    // The operator would enlarge the new volumes again, before Helm tells it of the change.
+    if profile.uses_operator() {
+        return Vec::new();
+    }
+
+    // A custom chart may take its storage from `values` instead.
+    let is_applied =
+        |field| profile.chart.external().is_none_or(|chart| chart.key(field).is_some());
+    if !is_applied("storage.size")
+        || (profile.storage.class.is_some() && !is_applied("storage.class"))
+    {
+        return Vec::new();
+    }
+
+    let storage = &profile.storage;
+    let differs = |class: &str, bytes: Option<u64>| {
+        storage.class.as_ref().is_some_and(|desired| desired != class)
+            || bytes > Some(storage.size.bytes())
+    };
+
+    let template_bytes = template_size(set).and_then(|size| parse_bytes(&size));
+    let is_changed = differs(template_class(set).unwrap_or_default(), template_bytes);
+    let claims = state.claims.iter().filter(|claim| is_changed || claim.was_moved());
+    claims
+        .filter(|claim| differs(&claim.spec.storage_class_name, claim.requested_bytes()))
+        .collect()
+}
+
+fn move_volumes(input: &DriftInput<'_>) -> Option<Remedy> {
+    claims_to_move(input.profile(), input.state).first()?;
+    let upgrade = mqctl!["upgrade", input.profile().name];
+    Some(Remedy::Command(upgrade.comment("copies the data to new volumes")))
+}
+
+/// Whether new claims of the StatefulSet get the size of the profile.
+pub(crate) fn requests_size(set: &BrokerSet, profile: &Profile) -> bool {
+    template_size(set).and_then(|size| parse_bytes(&size)) == Some(profile.storage.size.bytes())
+}
+
+fn template_size(set: &BrokerSet) -> Option<String> {
+    set.spec.volume_claim_templates.first()?.spec.resources.request("storage").map(readable_size)
+}
+
+fn template_class(set: &BrokerSet) -> Option<&str> {
+    set.spec.volume_claim_templates.first()?.spec.storage_class_name.as_deref()
+}
+
+/// Reports volumes that have not grown to the size that their claims request.
+fn capacities(input: &DriftInput<'_>) -> Vec<Difference> {
+    let mut differences = Vec::new();
+    for claim in &input.state.claims {
+        let Some(capacity) = claim.smaller_capacity() else { continue };
+        let name = &claim.metadata.name;
+        let requested = claim.size();
+
+        let command = if claim.awaits_file_system_resize() {
+            let restart = mqctl!["restart", input.profile().name];
+            restart.comment("some file systems grow only when a pod starts")
+        } else {
+            let describe =
+                input.release.target.kubectl(&["describe", "persistentvolumeclaim", name]);
+            describe.comment("shows why")
+        };
+
+        let difference = Difference::new(
+            DriftKind::Capacity,
+            format!("PersistentVolumeClaim/{name}"),
+            format!("volume {name} has not grown from {capacity} to {requested} yet"),
+            Remedy::Command(command),
+        );
+        differences.push(difference.between(requested, capacity));
+    }
+    differences
+}
+
+/// Reports another StorageClass. If the profile names none, the built-in chart uses the cluster's
+/// default.
+pub(crate) fn storage_class(input: &DriftInput<'_>, set: Option<&BrokerSet>) -> Option<Difference> {
+    let profile = input.profile();
+    let (subject, live) = match &profile.storage.class {
+        Some(desired) => {
+            let claim = input.state.claims.iter().find(|claim| {
+                let class = &claim.spec.storage_class_name;
+                !class.is_empty() && class != desired
+            })?;
+            let subject = format!("PersistentVolumeClaim/{}", claim.metadata.name);
+            (subject, claim.spec.storage_class_name.as_str())
+        }
+        None if profile.chart == ChartRef::Builtin => {
+            (input.stateful_set_subject(), template_class(set?)?)
+        }
+        None => return None,
+    };
+
+    let desired = profile.storage.class.as_deref().unwrap_or("the cluster's default");
+    let difference = Difference::new(
+        DriftKind::StorageClass,
+        subject,
+        format!("the volumes have class {live}, the profile wants {desired}"),
+        move_volumes(input)
+            .unwrap_or_else(|| Remedy::Profile(format!("storage: {{class: {live}}}"))),
+    );
+    Some(difference.between(desired, live))
+}
+
+/// Reports a headless Service that publishes only ready pods. For external charts this depends on
+/// their values, and a lint warning reports it.
+fn headless_service(input: &DriftInput<'_>) -> Option<Difference> {
+    if input.profile().chart != ChartRef::Builtin || !input.state.hides_not_ready_pods {
+        return None;
+    }
+
+    let name = input.release.names.headless_service();
+    let message = format!(
+        "Service {name} publishes ready pods only, so brokers that wait cannot find each other"
+    );
+    let difference = Difference::new(
+        DriftKind::PublishedAddresses,
+        format!("Service/{name}"),
+        message,
+        Remedy::helm_upgrade(input.profile()),
+    );
+    Some(difference.between("all pods", "ready pods"))
+}
+
+/// Reports a paused operator. It has to be paused while brokers are stopped or held back.
+fn paused_operator(input: &DriftInput<'_>) -> Option<Difference> {
+    if !input.state.is_operator_paused() || input.state.needs_paused_operator() {
+        return None;
+    }
+    Some(in_rabbitmq_cluster(input, "the operator is paused"))
+}
+
+fn owned_claims(input: &DriftInput<'_>) -> Option<Difference> {
+    let claims = input.state.owned_claims().join(", ");
+    if claims.is_empty() {
+        return None;
+    }
+    Some(in_rabbitmq_cluster(input, &format!("deleting the RabbitmqCluster would delete {claims}")))
+}
+
+fn in_rabbitmq_cluster(input: &DriftInput<'_>, message: &str) -> Difference {
+    let subject = format!("RabbitmqCluster/{}", input.release.name());
+    Difference::new(DriftKind::Operator, subject, message, Remedy::helm_upgrade(input.profile()))
+}
+
+fn services(input: &DriftInput<'_>) -> Vec<Difference> {
+    let expected = input.release.names.services.iter();
+    expected
+        .filter(|name| !input.state.services.contains(name))
+        .map(|name| missing_object(input, DriftKind::Service, "Service", name))
+        .collect()
+}
+
+/// Reports that mqctl's Secret is missing, which contains the cluster's copy of password and Erlang
+/// cookie.
+fn secret(input: &DriftInput<'_>) -> Option<Difference> {
+    if input.state.secret_annotations.exists {
+        return None;
+    }
+    Some(missing_object(input, DriftKind::Secret, "Secret", &input.release.names.secret))
+}
+
+fn missing_object(input: &DriftInput<'_>, kind: DriftKind, object: &str, name: &str) -> Difference {
+    Difference::new(
+        kind,
+        format!("{object}/{name}"),
+        format!("{object} {name} is missing"),
+        Remedy::helm_upgrade(input.profile()),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn splits_an_image_at_its_last_colon() {
+        assert_eq!(
+            split_image("rabbitmq:4.3.6-management"),
+            Some(("rabbitmq", "4.3.6-management"))
+        );
+        assert_eq!(
+            split_image("registry:5000/mq/rabbitmq:4.0@sha256:ab"),
+            Some(("registry:5000/mq/rabbitmq", "4.0@sha256:ab"))
+        );
+        assert_eq!(split_image("registry:5000/mq/rabbitmq"), None);
+    }
+}

@@ -1,0 +1,331 @@
+//! Reads long logs from the start of their containers, because the error that ended a start may be
+//! thousands of lines before the end of the log. A log may have hundreds of megabytes, so no
+//! regular expression sees all its lines.
+
+use std::collections::VecDeque;
+use std::io::{ErrorKind, Read};
+
+use anyhow::Result;
+use memchr::memmem::Finder;
+
+use crate::context::Context;
+use crate::kube::kubectl;
+use crate::kube::target::Target;
+use crate::live::state::{BrokerPod, ClusterState, PodState};
+use crate::rabbitmq::log::stamp::{self, Stamp};
+use crate::rabbitmq::log::trusted::LOG_LINES;
+use crate::system::secret::SecretStore;
+
+/// The maximum number of lines that are kept of one event, such as a crash report with the state of
+/// an Erlang process.
+const LINES_OF_EVENT: usize = 60;
+/// The maximum number of bytes that are kept of one line.
+const BYTES_OF_LINE: usize = 8192;
+/// The maximum number of relevant lines that are kept from the beginning of a log. As many are kept
+/// from the part before its last lines.
+const MAX_EARLIER_LINES: usize = 2000;
+/// The number of bytes that are read and searched at once. A pipe holds as many.
+const BLOCK: usize = 64 << 10;
+
+/// Parts of lines that are not errors, but show how a run went. The rules and `LastRun` read them.
+const STEPS: &str = include_str!("log_steps.txt");
+
+/// Replaces the logs of the pods that are not ready with the relevant lines of their complete logs,
+/// if there are more lines than were read.
+///
+/// # Errors
+/// kubectl cannot be started.
+pub(crate) fn complete(
+    context: &Context,
+    target: &Target,
+    state: &ClusterState,
+    secrets: &SecretStore,
+    [current, previous]: &mut [String; 2],
+) -> Result<()> {
+    let target = &state.reachable(target);
+    let pods: Vec<&BrokerPod> =
+        state.pods.iter().filter(|pod| pod.state != PodState::Ready).collect();
+    let mask_secrets = &|text: &str| state.redact(secrets, text);
+
+    for (log, is_previous) in [(current, false), (previous, true)] {
+        let mut prefixes: Vec<String> =
+            pods.iter().map(|pod| line_prefix(pod, &target.container)).collect();
+        prefixes.retain(|prefix| is_cut(log, prefix));
+        // Masking joins some lines, so the log in a bundle does not show whether it was cut.
+        let key = if is_previous { "longPreviousLogs" } else { "longLogs" };
+        let prefixes = context.tools.remember(key, prefixes);
+        if prefixes.is_empty() {
+            continue;
+        }
+
+        let call = if is_previous {
+            kubectl::previous_logs(target, None)
+        } else {
+            let first_start = pods
+                .iter()
+                .filter(|pod| prefixes.contains(&line_prefix(pod, &target.container)))
+                .map(|pod| pod.started.as_deref())
+                .min();
+            kubectl::logs_since(target, first_start.flatten())
+        };
+        let reply = context
+            .tools
+            .run_filtered(&call, &|output| excerpts(output, &prefixes, mask_secrets))?;
+
+        if reply.success() {
+            let others =
+                log.lines().filter(|line| !prefixes.iter().any(|prefix| line.starts_with(prefix)));
+            *log = others.flat_map(|line| [line, "\n"]).chain([reply.stdout.as_str()]).collect();
+        }
+    }
+    Ok(())
+}
+
+/// What `kubectl logs --prefix` puts before each line of this container.
+pub(crate) fn line_prefix(pod: &BrokerPod, container: &str) -> String {
+    format!("[pod/{}/{container}] ", pod.name)
+}
+
+/// Returns whether the pod has as many lines as were requested, so that there may be more.
+fn is_cut(log: &str, prefix: &str) -> bool {
+    log.lines().filter(|line| line.starts_with(prefix)).count() >= LOG_LINES as usize
+}
+
+/// Returns the relevant and the last lines of each pod with one of these prefixes.
+fn excerpts(
+    output: &mut dyn Read,
+    prefixes: &[String],
+    mask_secrets: &dyn Fn(&str) -> String,
+) -> String {
+    let steps: Vec<Finder<'_>> = STEPS.lines().map(Finder::new).collect();
+    let mut excerpts: Vec<LogExcerpt<'_>> =
+        prefixes.iter().map(|prefix| LogExcerpt::new(prefix)).collect();
+
+    each_block(output, &mut |block| {
+        // One search in the whole block is much faster than one in each line.
+        let mut step_offsets: Vec<usize> =
+            steps.iter().flat_map(|step| step.find_iter(block)).collect();
+        step_offsets.sort_unstable();
+        let mut step_offsets = step_offsets.into_iter().peekable();
+
+        let mut start = 0;
+        for end in memchr::memchr_iter(b'\n', block) {
+            let line = &block[start..end];
+            start = end + 1;
+
+            let mut is_step = false;
+            while step_offsets.next_if(|offset| *offset < end).is_some() {
+                is_step = true;
+            }
+
+            let of_pod =
+                excerpts.iter_mut().find(|excerpt| line.starts_with(excerpt.prefix.as_bytes()));
+            if let Some(excerpt) = of_pod {
+                excerpt.push(&line[excerpt.prefix.len()..], is_step, mask_secrets);
+            }
+        }
+    });
+
+    excerpts.iter().map(LogExcerpt::lines).collect()
+}
+
+/// Passes the output to `process` in blocks of complete lines. Each line ends with a line break.
+fn each_block(output: &mut dyn Read, process: &mut dyn FnMut(&[u8])) {
+    let mut buffer = Vec::new();
+    let mut filled = 0;
+    loop {
+        buffer.resize(buffer.len().max(filled + BLOCK), 0);
+        let length = match output.read(&mut buffer[filled..filled + BLOCK]) {
+            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+            Ok(0) | Err(_) => break,
+            Ok(length) => length,
+        };
+        let start = filled;
+        filled += length;
+
+        // The beginning of an incomplete line stays in the buffer.
+        if let Some(last_break) = memchr::memrchr(b'\n', &buffer[start..filled]) {
+            let complete = start + last_break + 1;
+            process(&buffer[..complete]);
+            buffer.copy_within(complete..filled, 0);
+            filled -= complete;
+        }
+    }
+
+    if filled > 0 {
+        buffer[filled] = b'\n';
+        process(&buffer[..=filled]);
+    }
+}
+
+#[derive(Default)]
+struct KeptLine {
+    text: Vec<u8>,
+    is_relevant: bool,
+    /// Whether its event has an earlier line with a text. Without that line, it would pass for a
+    /// message of the broker.
+    is_continuation: bool,
+}
+
+/// The errors and steps of a complete log, and its last lines. Its size in memory is limited.
+#[derive(Default)]
+struct LogExcerpt<'a> {
+    prefix: &'a str,
+    /// The first relevant lines.
+    first: Vec<KeptLine>,
+    /// The newest relevant lines between `first` and `last`.
+    later: VecDeque<KeptLine>,
+    /// The last lines. It is a ring whose oldest line is at `oldest`.
+    last: Vec<KeptLine>,
+    oldest: usize,
+    /// The stamp of the current error.
+    event: Vec<u8>,
+    lines_of_event: usize,
+    /// The stamp of the last line that had a stamp and a text.
+    last_stamp: Vec<u8>,
+}
+
+impl<'a> LogExcerpt<'a> {
+    fn new(prefix: &'a str) -> Self {
+        Self { prefix, ..Self::default() }
+    }
+
+    fn push(&mut self, line: &[u8], is_step: bool, mask_secrets: &dyn Fn(&str) -> String) {
+        let is_relevant = self.is_failure(line) || is_step;
+        let stamp = stamp_of_text(line);
+        let is_continuation = stamp == Some(self.last_stamp.as_slice());
+        if let Some(stamp) = stamp {
+            stamp.clone_into(&mut self.last_stamp);
+        }
+
+        let slot = self.free_slot();
+        slot.is_relevant = is_relevant;
+        slot.is_continuation = is_continuation;
+        slot.text.clear();
+        if line.len() <= BYTES_OF_LINE {
+            slot.text.extend_from_slice(line);
+        } else {
+            // Secrets are masked first, because half a secret would not be recognized.
+            let line = mask_secrets(&String::from_utf8_lossy(line));
+            let end = (0..=BYTES_OF_LINE).rev().find(|end| line.is_char_boundary(*end));
+            slot.text.extend_from_slice(&line.as_bytes()[..end.unwrap_or_default()]);
+        }
+    }
+
+    /// Returns the place for the next line. It reuses the memory of the oldest line, unless that
+    /// line is relevant.
+    fn free_slot(&mut self) -> &mut KeptLine {
+        if self.last.len() < LOG_LINES as usize {
+            self.last.push(KeptLine::default());
+            let newest = self.last.len() - 1;
+            return &mut self.last[newest];
+        }
+
+        let slot = &mut self.last[self.oldest];
+        self.oldest = (self.oldest + 1) % LOG_LINES as usize;
+        if slot.is_relevant && self.first.len() < MAX_EARLIER_LINES {
+            self.first.push(std::mem::take(slot));
+        } else if slot.is_relevant {
+            let unused =
+                if self.later.len() < MAX_EARLIER_LINES { None } else { self.later.pop_front() };
+            self.later.push_back(std::mem::replace(slot, unused.unwrap_or_default()));
+        }
+        slot
+    }
+
+    /// Returns whether a line is at the beginning of an error. Output of the Erlang VM and of
+    /// shells has no stamp. It counts as an error, because it may contain the only reason for a
+    /// failure.
+    fn is_failure(&mut self, line: &[u8]) -> bool {
+        if stamp::is_below_error(line) {
+            self.lines_of_event = 0;
+            return false;
+        }
+
+        let event = &line[..Stamp::find(line).map_or(0, |stamp| stamp.process.end)];
+        if event != self.event || line.trim_ascii().is_empty() {
+            event.clone_into(&mut self.event);
+            self.lines_of_event = 0;
+        }
+        self.lines_of_event += 1;
+        self.lines_of_event <= LINES_OF_EVENT
+    }
+
+    /// The kept lines in their order, each with its prefix and a line break.
+    fn lines(&self) -> String {
+        let (newer, older) = self.last.split_at(self.oldest);
+        let mut parts: Vec<&[u8]> = Vec::new();
+        let mut last_stamp = None;
+        for line in self.first.iter().chain(&self.later).chain(older).chain(newer) {
+            let stamp = stamp_of_text(&line.text);
+            if line.is_continuation && stamp != last_stamp {
+                continue;
+            }
+            last_stamp = stamp.or(last_stamp);
+            parts.extend([self.prefix.as_bytes(), &line.text, b"\n"]);
+        }
+
+        String::from_utf8(parts.concat())
+            .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+    }
+}
+
+/// Returns the stamp of a line, without its colour, if a text follows it.
+fn stamp_of_text(line: &[u8]) -> Option<&[u8]> {
+    let (stamp, text) = line.split_at(Stamp::find(line)?.process.end);
+    let after_colour =
+        if stamp.starts_with(b"\x1b") { memchr::memchr(b'm', stamp)? + 1 } else { 0 };
+    let is_blank = matches!(text.trim_ascii(), b"" | b"\x1b[0m");
+    (!is_blank).then(|| &stamp[after_colour..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the excerpt of a log whose last line has no line break.
+    fn excerpt(lines: impl Iterator<Item = String>) -> Vec<String> {
+        let log: Vec<String> =
+            lines.flat_map(|line| [format!("[b] other {line}"), format!("[a] {line}")]).collect();
+        let text = excerpts(&mut log.join("\n").as_bytes(), &["[a] ".to_owned()], &str::to_owned);
+        text.lines().map(|line| line.strip_prefix("[a] ").unwrap().to_owned()).collect()
+    }
+
+    fn info(number: usize) -> String {
+        format!("2026-03-02 08:00:{:02}.4+00:00 [info] <0.3.0> {number}", number % 60)
+    }
+
+    #[test]
+    fn keeps_an_error_far_before_the_end() {
+        let error =
+            "2026-03-02 08:00:01.2+00:00 [error] <0.1.0> Error during startup: {error,not_json}"
+                .to_owned();
+        let state = (0..50_000)
+            .map(|n| format!("2026-03-02 08:00:02.3+00:00 [error] <0.2.0>     state: {n}"));
+        let excerpt =
+            excerpt(std::iter::once(error.clone()).chain(state).chain((0..50_001).map(info)));
+        assert_eq!(excerpt[0], error);
+        assert_eq!(excerpt[1 + LINES_OF_EVENT..], (49_601..50_001).map(info).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn keeps_each_step_and_lines_without_a_stamp() {
+        let steps = STEPS.lines().map(|step| format!("\x1b[0;32m{} {step}", info(59)));
+        let kept: Vec<String> = steps.chain(["Killed".to_owned()]).collect();
+        let log =
+            kept.iter().flat_map(|line| std::iter::once(line.clone()).chain((0..1001).map(info)));
+        let excerpt = excerpt(log);
+        assert_eq!(excerpt[..excerpt.len() - LOG_LINES as usize], kept);
+    }
+
+    #[test]
+    fn limits_the_memory() {
+        let errors =
+            (0..100_000).map(|n| format!("2026-03-02 08:00:02.{n}+00:00 [error] <0.2.0> {n}"));
+        assert_eq!(excerpt(errors).len(), 2 * MAX_EARLIER_LINES + LOG_LINES as usize);
+        assert_eq!(
+            excerpt(std::iter::once("é".repeat(2 * BLOCK))),
+            ["é".repeat(BYTES_OF_LINE / 2)]
+        );
+    }
+}

@@ -1,0 +1,359 @@
+//! What is known of each broker of a release after an outage, and what follows for its metadata
+//! store.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::catalog::FileKind;
+use crate::rabbitmq::BootPhase;
+use crate::system::timestamp::Timestamp;
+use broker_reading::{BrokerReading, MetadataStore};
+use damage::Damage;
+use shutdown_order::{Confidence, ShutdownOrder};
+
+pub mod broker_reading;
+pub mod damage;
+pub mod last_run;
+pub(crate) mod long_log;
+pub mod metadata_repair;
+pub mod probe_script;
+pub mod read_brokers;
+pub mod saved_readings;
+pub mod shutdown_order;
+pub(crate) mod unread;
+
+/// The number of Mnesia tables that a refused upgrade to 4.3 leaves behind. An intact store has
+/// more than twenty.
+pub const EMPTY_SCHEMA_TABLES: u64 = 5;
+
+/// All evidence of an outage at one moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Evidence {
+    pub taken: Timestamp,
+    pub nodes: Vec<BrokerEvidence>,
+    pub conclusion: Conclusion,
+}
+
+impl Evidence {
+    pub fn assess(taken: Timestamp, mut nodes: Vec<BrokerEvidence>) -> Self {
+        mark_separate_brokers(taken, &mut nodes);
+        let conclusion = Conclusion::from_nodes(&nodes);
+        Self { taken, nodes, conclusion }
+    }
+
+    pub fn node(&self, pod: &str) -> Option<&BrokerEvidence> {
+        self.nodes.iter().find(|node| node.pod == pod)
+    }
+
+    pub fn is_separate_broker(&self, pod: &str) -> bool {
+        self.node(pod).is_some_and(|node| node.is_separate_broker)
+    }
+
+    pub fn readings(&self) -> impl Iterator<Item = &BrokerReading> {
+        self.nodes.iter().filter_map(|node| node.reading.as_ref())
+    }
+
+    pub fn pods_where(&self, condition: impl Fn(&BrokerEvidence) -> bool) -> Vec<String> {
+        self.nodes.iter().filter(|node| condition(node)).map(|node| node.pod.clone()).collect()
+    }
+
+    /// Returns whether every broker serves clients and has its metadata.
+    pub fn healthy(&self) -> bool {
+        self.nodes.iter().all(|node| node.runs && !node.runs_without_metadata())
+    }
+
+    /// Returns `false` if the metadata is known to be in Mnesia alone.
+    pub fn may_involve_khepri(&self) -> bool {
+        let mut stores = self.readings().map(|reading| reading.store);
+        self.conclusion == Conclusion::Unread
+            || self.without_metadata().next().is_some()
+            || stores.any(|store| matches!(store, MetadataStore::Khepri | MetadataStore::Both))
+    }
+
+    /// Returns the brokers that serve clients without their metadata.
+    pub fn damaged(&self) -> impl Iterator<Item = &BrokerEvidence> {
+        self.nodes.iter().filter(|node| node.runs_without_metadata())
+    }
+
+    /// Returns the pods whose brokers cannot start because of a damaged file.
+    pub fn damaged_files(&self) -> impl Iterator<Item = (&str, &Damage)> {
+        self.nodes.iter().filter_map(|node| Some((node.pod.as_str(), node.damage.as_ref()?)))
+    }
+
+    /// Returns the pods whose damaged files a recovery repairs.
+    pub fn repairable_files(&self) -> impl Iterator<Item = (&str, FileKind)> {
+        let has_peers = self.has_intact_majority();
+        self.damaged_files()
+            .filter_map(move |(pod, damage)| Some((pod, damage.repairable(has_peers)?)))
+    }
+
+    /// Returns whether a majority of the brokers has intact data, and so all that was confirmed.
+    pub fn has_intact_majority(&self) -> bool {
+        let intact = self.pods_where(|node| node.damage.is_none() && !node.is_blank());
+        2 * intact.len() > self.nodes.len()
+    }
+
+    pub fn without_metadata(&self) -> impl Iterator<Item = &BrokerEvidence> {
+        self.nodes.iter().filter(|node| node.has_lost_metadata())
+    }
+
+    /// Returns the name by which its peers know this pod's broker, such as
+    /// `rabbit@q-1.q-headless…`.
+    pub fn name_of(&self, pod: &str) -> String {
+        match self.readings().find(|reading| !reading.node.is_empty()) {
+            Some(reading) => {
+                reading.node.replacen(&format!("@{}", reading.pod), &format!("@{pod}"), 1)
+            }
+            None => format!("rabbit@{pod}"),
+        }
+    }
+
+    /// Returns the other pods whose brokers list this pod's broker as a member of their cluster.
+    /// Returns `None` if no member list is known: Khepri's files, for example, do not contain one.
+    pub fn known_as_member_by(&self, pod: &str) -> Option<Vec<&str>> {
+        let mut others: Vec<&BrokerEvidence> = self
+            .nodes
+            .iter()
+            .filter(|node| node.pod != pod && !node.listed_members().is_empty())
+            .collect();
+        if others.is_empty() {
+            return None;
+        }
+
+        others.retain(|node| node.listed_members().iter().any(|member| member == pod));
+        Some(others.iter().map(|node| node.pod.as_str()).collect())
+    }
+
+    /// Returns the brokers that do not serve clients and could not be read.
+    pub fn unknown(&self) -> impl Iterator<Item = &BrokerEvidence> {
+        self.nodes.iter().filter(|node| node.reading.is_none() && !node.runs)
+    }
+}
+
+/// What is known of one broker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BrokerEvidence {
+    pub pod: String,
+    /// The state for the user: the boot phase while the broker boots, otherwise the state of the
+    /// pod.
+    pub state: String,
+    /// The broker serves clients.
+    pub runs: bool,
+    /// The broker has started on a new volume, outside the cluster that still lists it as a member.
+    /// The volume contains nothing of that cluster, whether the broker runs alone or failed to
+    /// join.
+    pub is_separate_broker: bool,
+    /// The container has crashed and waits for its next start.
+    pub crashes: bool,
+    pub damage: Option<Damage>,
+    /// The boot phase from the broker's log. `None` unless the pod is booting.
+    pub phase: Option<BootPhase>,
+    /// When the current container started, if it has not served clients yet. Its start may have
+    /// rewritten the evidence.
+    pub started: Option<Timestamp>,
+    pub reading: Option<BrokerReading>,
+    pub origin: ReadingSource,
+    /// Why this run could not read the broker.
+    pub unread: Option<String>,
+}
+
+impl BrokerEvidence {
+    /// `None` if the broker could not be read.
+    pub fn store(&self) -> Option<MetadataStore> {
+        self.reading.as_ref().map(|reading| reading.store)
+    }
+
+    /// Returns whether the volume was read and contains no data.
+    pub fn is_blank(&self) -> bool {
+        self.store() == Some(MetadataStore::Blank)
+    }
+
+    pub fn waits_for_tables(&self) -> bool {
+        matches!(self.phase, Some(BootPhase::WaitingForTables { .. }))
+    }
+
+    pub fn waits_for_peers(&self) -> bool {
+        let has_khepri = self.store() == Some(MetadataStore::Khepri);
+        self.waits_for_tables() || (has_khepri && self.phase == Some(BootPhase::MetadataStore))
+    }
+
+    /// Whether the Erlang VM runs without RabbitMQ, as after `rabbitmqctl stop_app`.
+    pub fn is_stopped(&self) -> bool {
+        self.reading.as_ref().and_then(|reading| reading.vm.as_ref()?.stopped) == Some(true)
+    }
+
+    pub fn has_upgrade_lock(&self) -> bool {
+        self.reading.as_ref().is_some_and(|reading| reading.upgrade_lock)
+    }
+
+    /// Whether a refused upgrade to 4.3 has removed the broker's metadata, whether it runs or not.
+    pub fn has_lost_metadata(&self) -> bool {
+        self.runs_without_metadata() || self.stopped_without_metadata()
+    }
+
+    /// Returns whether the broker serves clients although a refused upgrade to 4.3 has removed its
+    /// metadata.
+    pub fn runs_without_metadata(&self) -> bool {
+        let Some(BrokerReading { vm: Some(vm), .. }) = &self.reading else { return false };
+        let has_empty_schema = vm.tables.is_some_and(|tables| tables <= EMPTY_SCHEMA_TABLES);
+        self.runs && vm.khepri != Some(true) && has_empty_schema
+    }
+
+    /// Returns whether a refused upgrade to 4.3 has removed the metadata of a broker that is now
+    /// stopped. Its volume has Mnesia's schema, but none of the tables.
+    pub fn stopped_without_metadata(&self) -> bool {
+        let Some(reading) = &self.reading else { return false };
+        !self.runs && reading.store == MetadataStore::Mnesia && reading.tables == Some(0)
+    }
+
+    /// The members of the cluster that the broker itself lists.
+    fn listed_members(&self) -> &[String] {
+        let Some(reading) = &self.reading else { return &[] };
+        match reading.khepri_members() {
+            [] => &reading.members,
+            members => members,
+        }
+    }
+}
+
+/// Where a broker's reading comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ReadingSource {
+    /// This run read the broker.
+    Now,
+    /// The first reading of this outage, saved in the cluster. This run read the same, or could not
+    /// read the broker.
+    Kept,
+    /// The first reading of this outage, saved in the cluster. A start has rewritten the files
+    /// since.
+    Rewritten,
+}
+
+/// The conclusion from the evidence of all brokers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Conclusion {
+    /// These brokers serve clients. A broker that starts copies the metadata from them.
+    Running(Vec<String>),
+    /// No broker serves clients, and the metadata is in Mnesia. The order in which the brokers
+    /// stopped decides.
+    Mnesia(ShutdownOrder),
+    /// No broker serves clients, and the metadata is in Khepri. Any majority of the volumes
+    /// decides.
+    Khepri(Quorum),
+    /// No volume that could be read contains data.
+    Blank,
+    /// The brokers, or the files of one broker, belong to different metadata stores. No conclusion
+    /// is possible.
+    Mixed,
+    /// No broker could be read.
+    Unread,
+}
+
+impl Conclusion {
+    fn from_nodes(nodes: &[BrokerEvidence]) -> Self {
+        let running: Vec<String> =
+            nodes.iter().filter(|node| node.runs).map(|node| node.pod.clone()).collect();
+        if !running.is_empty() {
+            return Self::Running(running);
+        }
+
+        let stores: Vec<MetadataStore> = nodes.iter().filter_map(BrokerEvidence::store).collect();
+        if stores.is_empty() {
+            return Self::Unread;
+        }
+        if stores.contains(&MetadataStore::Both) {
+            return Self::Mixed;
+        }
+
+        match (stores.contains(&MetadataStore::Mnesia), stores.contains(&MetadataStore::Khepri)) {
+            (true, false) => Self::Mnesia(ShutdownOrder::from_nodes(nodes)),
+            (false, true) => Self::Khepri(Quorum::from_nodes(nodes)),
+            (true, true) => Self::Mixed,
+            (false, false) => Self::Blank,
+        }
+    }
+}
+
+/// The volumes of a Khepri cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Quorum {
+    pub members: BTreeSet<String>,
+    /// The members whose volumes contain Khepri's data. The most advanced copy comes first, if that
+    /// is known.
+    pub with_data: Vec<String>,
+    /// The Raft term and index of every copy in `with_data` are known, so its order is reliable.
+    pub ranked: bool,
+}
+
+impl Quorum {
+    pub(super) fn from_nodes(nodes: &[BrokerEvidence]) -> Self {
+        let readings = nodes.iter().filter_map(|node| node.reading.as_ref());
+
+        let mut members: BTreeSet<String> =
+            readings.clone().flat_map(BrokerReading::khepri_members).cloned().collect();
+        if members.is_empty() {
+            members = nodes.iter().map(|node| node.pod.clone()).collect();
+        }
+
+        // The last index counts, not the commit index: a majority decides what is committed.
+        let mut copies: Vec<&BrokerReading> =
+            readings.filter(|reading| reading.store == MetadataStore::Khepri).collect();
+        copies.sort_by_key(|copy| {
+            (Reverse(copy.raft().map(|raft| (raft.term, raft.last_index))), &copy.pod)
+        });
+
+        Self {
+            members,
+            ranked: copies.iter().all(|copy| copy.raft().is_some()),
+            with_data: copies.into_iter().map(|copy| copy.pod.clone()).collect(),
+        }
+    }
+
+    /// Returns whether the volumes are a majority. A majority boots by itself, whichever broker
+    /// stopped last.
+    pub fn majority(&self) -> bool {
+        self.with_data.len() * 2 > self.members.len()
+    }
+
+    /// Returns how certain it is that the first broker in `with_data` has the newest data.
+    pub fn confidence(&self) -> Confidence {
+        if self.majority() {
+            Confidence::Certain
+        } else if self.ranked || self.with_data.len() == 1 {
+            Confidence::Likely
+        } else {
+            Confidence::Tie
+        }
+    }
+}
+
+/// Finds the brokers that list only themselves although others list them as members. Their volumes
+/// count as blank, because they contain nothing of the cluster.
+fn mark_separate_brokers(taken: Timestamp, nodes: &mut [BrokerEvidence]) {
+    let lists: Vec<(String, Vec<String>)> =
+        nodes.iter().map(|node| (node.pod.clone(), node.listed_members().to_vec())).collect();
+
+    for node in nodes {
+        // A broker that has booted on this volume may only have an old member list, as after a
+        // power failure.
+        let has_never_booted =
+            node.reading.as_ref().is_some_and(|reading| reading.last_boot().is_none());
+        if !node.runs && !has_never_booted {
+            continue;
+        }
+
+        let is_listed_by_others =
+            lists.iter().any(|(pod, members)| *pod != node.pod && members.contains(&node.pod));
+        if is_listed_by_others && node.listed_members() == [node.pod.as_str()] {
+            node.is_separate_broker = true;
+            if node.runs {
+                node.runs = false;
+                "runs as a separate broker".clone_into(&mut node.state);
+            }
+            node.reading = Some(BrokerReading::blank(&node.pod, taken));
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! Builds the script that runs in a broker's container or on its volume, and parses what it finds
+//! for the doctor.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::broker_reading::sections;
+use crate::chart::ResourceNames;
+use crate::live::state::{BrokerPod, PodState};
+use crate::rabbitmq::broker::{self, Call, Function, Interpreter};
+use crate::rabbitmq::queues::ClusterQueues;
+use crate::rabbitmq::traffic::{Part, QueueSelection, Sample, TrafficQuery};
+use crate::rabbitmq::{BrokerStatus, Detail, StatusQuery};
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretStore;
+
+const PROBE: &str = include_str!("probe.sh");
+
+/// With its two readings, the sample takes less than five seconds.
+pub(crate) const TRAFFIC: TrafficQuery<'_> = TrafficQuery {
+    window: Duration::from_secs(4),
+    queues: QueueSelection::Notable,
+    parts: &[Part::Connections, Part::Consumers, Part::Pending, Part::Links, Part::Usage],
+};
+
+/// What the script found beyond the evidence of an outage.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ProbeResult {
+    pub answer: Option<BrokerStatus>,
+    /// The container answered, but the Erlang VM in it did not answer in time.
+    pub has_timed_out: bool,
+    /// The queues of the cluster that lack a leader or a member; `None` if the broker did not
+    /// report them.
+    pub queues: Option<ClusterQueues>,
+    /// `None` if the broker was not asked, because it does not run.
+    pub traffic: Option<Result<Sample, String>>,
+    /// The mode of the cookie file in octal digits, such as `600`.
+    pub cookie_mode: Option<String>,
+    /// The Erlang VMs of the container, the broker's own first.
+    pub vms: Vec<Process>,
+    /// Host names of peers for which the broker finds no address.
+    pub unresolved_peers: Vec<String>,
+    /// The line `search …` of the container's `resolv.conf`.
+    pub search_domains: String,
+}
+
+/// The field that the doctor adds to the status of a broker.
+#[derive(Deserialize)]
+struct DoctorAnswer {
+    /// `None` if the broker could not read the queues.
+    #[serde(default = "no_impaired_queues")]
+    impaired: Option<ClusterQueues>,
+}
+
+/// The field is missing if the call did not ask for it.
+#[expect(clippy::unnecessary_wraps, reason = "serde needs the type of the field")]
+fn no_impaired_queues() -> Option<ClusterQueues> {
+    Some(ClusterQueues::default())
+}
+
+/// A process inside a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Process {
+    /// Seconds.
+    pub age: u64,
+    pub pid: u32,
+}
+
+impl Process {
+    /// Parses the age and the process id, such as `187 4711`.
+    fn parse(line: &str) -> Option<Self> {
+        let (age, pid) = line.trim().split_once(' ')?;
+        Some(Self { age: age.parse().ok()?, pid: pid.parse().ok()? })
+    }
+}
+
+impl ProbeResult {
+    pub fn read(text: &str) -> Self {
+        let sections = sections(text);
+        let section = |name: &str| sections.get(name).map(String::as_str).unwrap_or_default();
+
+        let json = section("vm").lines().find_map(|line| line.strip_prefix("asked "));
+        let answer = json.and_then(|json| serde_json::from_str(json).ok());
+        let queues =
+            json.and_then(|json| serde_json::from_str::<DoctorAnswer>(json).ok()?.impaired);
+
+        let mut vms: Vec<Process> = section("vms").lines().filter_map(Process::parse).collect();
+        vms.sort_by_key(|vm| Reverse(vm.age));
+
+        let unresolved_peers = section("names").lines().filter(|line| !line.is_empty());
+        Self {
+            answer,
+            has_timed_out: sections.contains_key("timed-out"),
+            queues,
+            traffic: sections.get("traffic").map(|answer| read_traffic(answer)),
+            cookie_mode: section("cookie-mode").split_whitespace().next().map(str::to_owned),
+            vms,
+            search_domains: section("resolver").to_owned(),
+            unresolved_peers: unresolved_peers.map(str::to_owned).collect(),
+        }
+    }
+}
+
+fn read_traffic(answer: &str) -> Result<Sample, String> {
+    match answer.strip_prefix("mqctl ") {
+        Some(json) => serde_json::from_str(json).map_err(|_| "the answer is damaged".to_owned()),
+        None if answer.trim().is_empty() => Err("the broker did not answer in time".to_owned()),
+        None => Err(answer.trim().trim_start_matches("Error: ").to_owned()),
+    }
+}
+
+/// The script for a volume whose broker does not run.
+pub(crate) fn script(pod: &str, names: &ResourceNames) -> String {
+    variables(pod, names, "no", &[]) + PROBE
+}
+
+/// The script for a broker's container. It also asks the broker for the evidence of an outage.
+pub(crate) fn script_for_vm(pod: &BrokerPod, names: &ResourceNames) -> Vec<StdinPart> {
+    let vm = if pod.state == PodState::Ready { "yes" } else { "waits" };
+    with_calls(&pod.name, variables(&pod.name, names, vm, &[]), None)
+}
+
+/// The script that also asks for the status. If the broker does not serve clients, it looks up the
+/// names of all pods.
+pub(crate) fn doctor_script(
+    pod: &str,
+    names: &ResourceNames,
+    username: &str,
+    secrets: &SecretStore,
+) -> Vec<StdinPart> {
+    let status = StatusQuery::default().with([Detail::Impaired]).call(username, secrets);
+    with_calls(pod, variables(pod, names, "yes", &names.pods), Some(status))
+}
+
+/// The definitions that `probe.sh` expects, without its functions.
+fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> String {
+    const PRINT_LOG: &str = "mqctl_mnesia_log:print";
+
+    let interpreter = Interpreter { functions: vec![PRINT_LOG] }.expression();
+    let place = shell_words::quote(&names.data_dir);
+    let volume = shell_words::quote(&names.volume);
+    let pod = shell_words::quote(pod);
+    let peers = peers.join(" ");
+    format!(
+        "pod={pod}\nplace={place}\nvolume={volume}\npods='{peers}'\nvm={vm}\n\
+         mnesia_log='{interpreter}'\", Call('{PRINT_LOG}', [Folder])\"\n"
+    )
+}
+
+/// Defines the functions through which `probe.sh` calls the broker.
+fn with_calls(pod: &str, variables: String, status: Option<Call>) -> Vec<StdinPart> {
+    let mut script = vec![StdinPart::Text("ask_evidence() {\n".to_owned())];
+    script.extend(Function::ReadEvidence.without_input().shell_line(pod));
+    script.push(StdinPart::Text("}\nask_status() {\n".to_owned()));
+    match status {
+        Some(call) => {
+            script.extend(call.shell_line(pod));
+            script.push(StdinPart::Text("}\nask_traffic() {\n".to_owned()));
+            script.extend(TRAFFIC.call().shell_line(pod));
+        }
+        None => script.push(StdinPart::Text("true\n".to_owned())),
+    }
+    script.push(StdinPart::Text("}\n".to_owned()));
+
+    script.push(StdinPart::Text(PROBE.to_owned()));
+    [vec![StdinPart::Text(variables)], broker::script(script)].concat()
+}

@@ -1,0 +1,356 @@
+//! Reads all brokers of a release in parallel, in their containers or in the start gate. Creates no
+//! pod.
+
+use anyhow::Result;
+
+use super::broker_reading::BrokerReading;
+use super::damage::Damage;
+use super::last_run::LastRun;
+use super::probe_script::{script, script_for_vm};
+use super::saved_readings::SavedReadings;
+use super::{BrokerEvidence, Evidence, long_log, unread};
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::diagnosis::catalog::Name;
+use crate::kube::kubectl;
+use crate::kube::target::Target;
+use crate::live::failed_read::FailedRead;
+use crate::live::state::{BrokerPod, ClusterState, PodState};
+use crate::profile::Release;
+use crate::rabbitmq::log::trusted::{self, LOG_LINES};
+use crate::rabbitmq::{self, BootPhase};
+use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+
+/// The release whose brokers are read.
+pub(crate) struct ReadRequest<'a> {
+    pub(crate) release: &'a Release,
+    pub(crate) state: &'a ClusterState,
+    /// The readings that were saved earlier in this outage, or in an earlier one.
+    pub(crate) saved: &'a SavedReadings,
+    pub(crate) taken: Timestamp,
+}
+
+/// What was read from the brokers of a release.
+pub(crate) struct BrokerReadings {
+    pub(crate) evidence: Evidence,
+    /// The readings to save in the cluster.
+    pub(crate) fresh: Vec<BrokerReading>,
+    /// The helper pods that were created, and are deleted again.
+    pub(crate) readers: Vec<String>,
+    /// Logs that could not be read, and brokers that seem to run but did not answer.
+    pub(crate) failed: Vec<FailedRead>,
+    pub(crate) nodes: Vec<PartialReading>,
+}
+
+impl BrokerReadings {
+    /// Assesses the readings together with the saved ones.
+    pub(crate) fn new(
+        request: &ReadRequest<'_>,
+        nodes: Vec<PartialReading>,
+        failed: Vec<FailedRead>,
+        readers: Vec<String>,
+    ) -> Self {
+        let mut complete = nodes.clone();
+        complete.iter_mut().for_each(PartialReading::attach_last_run);
+
+        // While a broker serves clients, there is no outage whose readings should be saved.
+        let fresh = if nodes.iter().any(PartialReading::runs) {
+            Vec::new()
+        } else {
+            complete.iter().filter_map(|broker| broker.reading.clone().ok()).collect()
+        };
+
+        let nothing_saved = SavedReadings::default();
+        let saved =
+            if is_current_outage(request.saved, &nodes) { request.saved } else { &nothing_saved };
+        let evidence = complete.into_iter().map(|broker| broker.into_evidence(saved)).collect();
+
+        Self { evidence: Evidence::assess(request.taken, evidence), fresh, readers, failed, nodes }
+    }
+}
+
+/// The reading of one broker while it is put together.
+#[derive(Clone)]
+pub(crate) struct PartialReading {
+    pub(crate) pod: BrokerPod,
+    pub(crate) claim: String,
+    pub(crate) reading: Result<BrokerReading, String>,
+    /// The last lines of the current or last container, then those of the container before it,
+    /// without text from clients.
+    pub(crate) logs: [String; 2],
+    /// The same lines as the broker has logged them.
+    pub(crate) untrusted_logs: [String; 2],
+}
+
+/// The logs and the output of the probes, before they are parsed.
+#[derive(Default)]
+pub struct PodOutput {
+    /// The logs of all pods, each line after its pod's name: of the current or last containers,
+    /// then of those before them.
+    pub logs: [String; 2],
+    /// In the order of the pods; `None` for pods that were not probed.
+    pub probes: Vec<Option<ProbeOutput>>,
+    /// Reads without a usable answer. For the doctor, `Snapshot::new` adds the failed probes.
+    pub failed: Vec<FailedRead>,
+}
+
+/// The output of one probe, and the failure to report if the output is not usable.
+pub struct ProbeOutput {
+    pub text: String,
+    pub failure: FailedRead,
+}
+
+impl ProbeOutput {
+    pub(crate) fn new(pod: &BrokerPod, reply: &CommandOutput) -> Self {
+        let read = format!("kubectl exec {}", pod.name);
+        Self { text: reply.stdout.to_string(), failure: FailedRead::from_reply(&read, reply) }
+    }
+}
+
+/// Reads every broker that runs or waits at the start gate, with one `kubectl exec` for each, and
+/// the logs of all pods.
+///
+/// # Errors
+/// kubectl cannot be started, or the user presses Ctrl-C.
+pub(crate) fn read_brokers(context: &Context, request: &ReadRequest<'_>) -> Result<BrokerReadings> {
+    let Release { target, names, .. } = request.release;
+    let pods = all_pods(names, request.state);
+
+    let mut calls = log_calls(target, request.state);
+    let log_count = calls.len();
+    let probes: Vec<_> = pods.iter().map(|pod| probe_call(target, names, pod)).collect();
+    calls.extend(probes.iter().flatten().cloned());
+
+    let replies = run_in_parallel(context, &calls, &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+    let (logs, answers) = replies.split_at(log_count);
+
+    let mut outputs = PodOutput::default();
+    let mut answers = answers.iter();
+    for (pod, probe) in pods.iter().zip(&probes) {
+        let answer = if probe.is_some() { answers.next() } else { None };
+        let output = answer.map(|reply| ProbeOutput::new(pod, reply));
+        outputs.failed.extend(output.as_ref().and_then(|output| output.failed_read(pod, false)));
+        outputs.probes.push(output);
+    }
+    for (log, reply) in outputs.logs.iter_mut().zip(logs) {
+        *log = reply.stdout.to_string();
+    }
+    if let Some(current_logs) = logs.first() {
+        outputs.failed.extend(unread::logs_failure(current_logs, &pods, &names.container));
+    }
+    long_log::complete(context, target, request.state, &SecretStore::default(), &mut outputs.logs)?;
+
+    let mut brokers = parse_outputs(names, pods, &outputs);
+    for broker in &mut brokers {
+        broker.mark_empty_volume(request.taken, request.state);
+    }
+    use_saved_readings(request, &mut brokers);
+    Ok(BrokerReadings::new(request, brokers, outputs.failed, Vec::new()))
+}
+
+/// Fails only if a program cannot be started. A call that fails is among the replies.
+pub(crate) fn run_in_parallel(
+    context: &Context,
+    calls: &[CommandSpec],
+    secrets: &SecretStore,
+) -> Result<Vec<CommandOutput>> {
+    context.tools.run_all(calls, secrets).into_iter().collect()
+}
+
+/// Uses the saved readings of pods that do not exist, so that their volumes need not be read again.
+/// This requires a broker that has waited for its peers since then: if a peer had served clients,
+/// that broker would have joined it.
+fn use_saved_readings(request: &ReadRequest<'_>, brokers: &mut [PartialReading]) {
+    let has_waited = brokers.iter().filter(|broker| broker.pod.is_running()).any(|broker| {
+        let started = broker.pod.started.as_deref().and_then(Timestamp::read);
+        match (started, &broker.reading) {
+            (Some(started), Ok(reading)) => request.saved.has_waited_since(started, reading),
+            _ => false,
+        }
+    });
+    if !has_waited || request.state.recovery().is_some() {
+        return;
+    }
+
+    for broker in brokers {
+        if broker.pod.state != PodState::Missing || broker.reading.is_ok() {
+            continue;
+        }
+
+        let claim = request.state.claims.iter().find(|claim| claim.metadata.name == broker.claim);
+        let created = claim.and_then(|claim| Timestamp::read(&claim.metadata.creation_timestamp));
+        if let Some(saved) = request.saved.for_volume(&broker.pod.name, created) {
+            broker.reading = Ok(saved.clone());
+        }
+    }
+}
+
+pub(crate) fn is_current_outage(saved: &SavedReadings, brokers: &[PartialReading]) -> bool {
+    saved.is_same_outage(brokers.iter().filter_map(|broker| broker.reading.as_ref().ok()))
+}
+
+/// Returns the pods that the release should have, in the order of their names. Pods that do not
+/// exist are included.
+pub(crate) fn all_pods(names: &ResourceNames, state: &ClusterState) -> Vec<BrokerPod> {
+    let mut pods = Vec::new();
+    for name in &names.pods {
+        let existing = state.pods.iter().find(|pod| pod.name == *name);
+        pods.push(existing.cloned().unwrap_or_else(|| BrokerPod::missing(name)));
+    }
+    pods
+}
+
+pub(crate) fn parse_outputs(
+    names: &ResourceNames,
+    pods: Vec<BrokerPod>,
+    outputs: &PodOutput,
+) -> Vec<PartialReading> {
+    let mut brokers = Vec::new();
+    for (index, pod) in pods.into_iter().enumerate() {
+        let reading = match outputs.probes.get(index) {
+            Some(Some(output)) => BrokerReading::parse(&output.text)
+                .map_err(|_| output.failure.reason.clone())
+                .and_then(BrokerReading::require_expected_location),
+            _ => Err(pod.state.to_string()),
+        };
+
+        let untrusted_logs = outputs
+            .logs
+            .each_ref()
+            .map(|of_all_pods| kubectl::container_lines(of_all_pods, &pod.name, &names.container));
+        let logs = untrusted_logs.each_ref().map(|log| trusted::trusted(log));
+
+        let claim = names.claims[index].clone();
+        brokers.push(PartialReading { pod, claim, reading, logs, untrusted_logs });
+    }
+    brokers
+}
+
+/// Returns the calls that read the logs of the current containers and, if any pod has restarted, of
+/// the previous ones.
+fn log_calls(target: &Target, state: &ClusterState) -> Vec<CommandSpec> {
+    let target = &state.reachable(target);
+    let mut calls = Vec::new();
+    if !state.pods.is_empty() {
+        calls.push(kubectl::logs(target, Some(LOG_LINES)));
+    }
+    if state.pods.iter().any(|pod| pod.restarts > 0) {
+        calls.push(kubectl::previous_logs(target, Some(LOG_LINES)));
+    }
+    calls
+}
+
+/// Returns the call that probes a pod: in the broker's container, or in the start gate that holds
+/// the pod back.
+fn probe_call(target: &Target, names: &ResourceNames, pod: &BrokerPod) -> Option<CommandSpec> {
+    if pod.state == PodState::HeldBack {
+        return Some(probe_held_back_pod(target, names, &pod.name));
+    }
+    if !pod.is_running() {
+        return None;
+    }
+    Some(kubectl::exec_script(target, &pod.name, &target.container, script_for_vm(pod, names)))
+}
+
+pub(crate) fn probe_held_back_pod(
+    target: &Target,
+    names: &ResourceNames,
+    pod: &str,
+) -> CommandSpec {
+    kubectl::exec_script(target, pod, "start-gate", vec![StdinPart::Text(script(pod, names))])
+}
+
+impl PartialReading {
+    /// Replaces a failed reading. If the new one has failed, too, keeps both reasons.
+    pub(crate) fn read_again(&mut self, reading: Result<BrokerReading, String>) {
+        let first = std::mem::replace(&mut self.reading, reading);
+        if let (Err(first_reason), Err(reason)) = (first, &mut self.reading) {
+            *reason = format!("{first_reason}; {reason}");
+        }
+    }
+
+    /// Marks the volume as blank if none is bound to its claim: it was lost, or never written to.
+    /// If the container runs, it has a volume, even if the claim has an unexpected name. The
+    /// built-in chart also reports a blank volume itself.
+    pub(crate) fn mark_empty_volume(&mut self, taken: Timestamp, state: &ClusterState) {
+        let is_bound = state
+            .claims
+            .iter()
+            .any(|claim| claim.metadata.name == self.claim && claim.status.phase == "Bound");
+        let is_blank = !is_bound || self.pod.is_blank_member();
+        if is_blank && self.reading.is_err() && !self.pod.is_running() {
+            self.reading = Ok(BrokerReading::blank(&self.pod.name, taken));
+        }
+    }
+
+    /// Returns whether the broker serves clients. If it does not answer, the readiness of its pod
+    /// decides.
+    pub(crate) fn runs(&self) -> bool {
+        let running = self.reading.as_ref().ok().and_then(|reading| reading.vm.as_ref()?.running);
+        running.unwrap_or(self.pod.state == PodState::Ready)
+    }
+
+    pub(crate) fn attach_last_run(&mut self) {
+        let last_run = if self.runs() {
+            None
+        } else {
+            self.logs.iter().find_map(|log| LastRun::from_log(log))
+        };
+
+        // If the container runs and its log does not report the lock, the upgrade may still be in
+        // progress.
+        let is_lock_logged = self.logs.iter().any(|log| log.contains("previous_upgrade_failed"));
+        let is_lock_stale = is_lock_logged || !self.pod.is_running();
+
+        if let Ok(reading) = &mut self.reading {
+            reading.last_run = last_run;
+            reading.upgrade_lock &= is_lock_stale;
+        }
+    }
+
+    /// Returns when the broker's container started, if the broker has not served clients since.
+    fn started(&self) -> Option<Timestamp> {
+        if self.runs() || LastRun::from_log(&self.logs[0]).is_some() {
+            return None;
+        }
+        Timestamp::read(self.pod.started.as_deref()?)
+    }
+
+    /// Returns whether a blank member has begun a metadata store of its own, which keeps it from
+    /// ever booting. Its files contain nothing of the cluster.
+    fn has_failed_to_join(&self) -> bool {
+        let has_never_booted = self.reading.as_ref().is_ok_and(|it| it.last_boot().is_none());
+        let has_timed_out = self.logs.iter().any(|log| Name::BlankMember.pattern().is_match(log));
+        has_never_booted && has_timed_out && !self.runs()
+    }
+
+    pub(crate) fn into_evidence(self, saved: &SavedReadings) -> BrokerEvidence {
+        let is_booting = matches!(self.pod.state, PodState::Booting(_));
+        let phase = is_booting.then(|| rabbitmq::phase(&self.logs[0], &self.pod.name));
+        let runs = self.runs();
+        let started = self.started();
+        let unread = self.reading.as_ref().err().cloned();
+        let is_separate_broker = self.has_failed_to_join();
+        let (mut reading, origin) = saved.select(&self.pod.name, self.reading.ok());
+        if is_separate_broker {
+            reading = reading.map(|reading| BrokerReading::blank(&self.pod.name, reading.taken));
+        }
+
+        BrokerEvidence {
+            state: phase.as_ref().map_or_else(|| self.pod.state.to_string(), BootPhase::to_string),
+            runs,
+            is_separate_broker,
+            crashes: matches!(self.pod.state, PodState::Crashed(_)),
+            damage: if runs { None } else { Damage::from_logs(&self.logs) },
+            phase,
+            started,
+            reading,
+            origin,
+            unread,
+            pod: self.pod.name,
+        }
+    }
+}

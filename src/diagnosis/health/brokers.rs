@@ -1,0 +1,226 @@
+//! The problems of single brokers.
+
+use std::collections::BTreeSet;
+
+use super::{ExpectedHealth, Health};
+use crate::diagnosis::finding::{Finding, pods_do, with_remark};
+use crate::error::code::ErrorCode;
+use crate::kube::target::Target;
+use crate::live::state::PodState;
+use crate::rabbitmq::serving::{DamagedFile, OtherData, Serving};
+use crate::rabbitmq::{BrokerStatus, alarm};
+use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
+use crate::system::units::named;
+use crate::text::printable::one_line;
+use crate::text::{Text, mqctl, text};
+use crate::ui::output::format_bytes;
+
+impl ExpectedHealth {
+    pub(super) fn problems_of(
+        &self,
+        pod: &str,
+        answer: &BrokerStatus,
+        secrets: &SecretStore,
+    ) -> Vec<Finding> {
+        let problem =
+            |code, title: String| Finding::error(code, title).fix(mqctl!["doctor", self.profile]);
+        if answer.running == Some(false) {
+            return vec![problem(ErrorCode::NotReady, format!("`{pod}` has not booted"))];
+        }
+
+        let mut problems = Vec::new();
+        let cookie = answer.cookie.as_deref().and_then(Fingerprint::from_hex);
+        let expected_cookie = secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
+        if cookie.zip(expected_cookie).is_some_and(|(own, expected)| own != expected)
+            && !self.any_cookie
+        {
+            let title = format!("`{pod}` uses another Erlang cookie");
+            problems.push(problem(ErrorCode::CredMismatch, title));
+        }
+
+        let size = self.pods.len();
+        if let Some(up) = answer.up.as_ref().map(Vec::len).filter(|up| *up != size) {
+            let title =
+                format!("`{pod}` sees {up} of {size} members: the brokers are not one cluster");
+            problems.push(problem(ErrorCode::NotWhole, title));
+        }
+
+        for term in answer.alarms.iter().flatten() {
+            let is_disk = alarm::parse(term).is_some_and(|(resource, _)| resource == "disk");
+            let code = if is_disk { ErrorCode::DiskAlarm } else { ErrorCode::Mem };
+            problems.push(problem(code, alarm::describe(term)));
+        }
+
+        if answer.login == Some(false) && answer.external_login().is_none() && !self.any_password {
+            let title = format!(
+                "`{pod}` refuses the login of `{}`: its volume was created with another password",
+                self.username
+            );
+            let fix = "write the password that the volumes were created with into the secrets file";
+            problems.push(problem(ErrorCode::CredMismatch, title).fix(fix));
+        }
+        problems
+    }
+}
+
+impl<'a> Health<'a> {
+    pub(super) fn stopped_by_hand(&self) -> Option<Finding> {
+        let stopped = self.answers.iter().filter(|(_, answer)| answer.is_stopped == Some(true));
+        let pods: Vec<&str> = stopped.map(|(pod, _)| *pod).collect();
+        if pods.is_empty() {
+            return None;
+        }
+
+        let title = format!("RabbitMQ was stopped in {}", pods.join(", "));
+        let finding = Finding::error(ErrorCode::AppStopped, title)
+            .subjects(pods)
+            .evidence("only the Erlang VM runs, as after `rabbitmqctl stop_app`")
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "starts it again"));
+        Some(finding)
+    }
+
+    /// Source: RabbitMQ documentation, Upgrades, "Maintenance Mode".
+    pub(super) fn in_maintenance(&self) -> Option<Finding> {
+        let pods = self.pods_where(|serving| serving.in_maintenance);
+        if pods.is_empty() {
+            return None;
+        }
+
+        let title = format!("{} in maintenance mode", pods_do(&pods, "is", "are"));
+        let finding = Finding::error(ErrorCode::Maintenance, title)
+            .subjects(pods)
+            .evidence("`rabbitmq-upgrade drain` has closed the listeners and all connections")
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "ends the maintenance"));
+        Some(finding)
+    }
+
+    pub(super) fn closed_listeners(&self) -> Option<Finding> {
+        let is_closed =
+            |serving: &Serving| !serving.in_maintenance && !serving.closed_ports.is_empty();
+        let pods = self.pods_where(is_closed);
+        if pods.is_empty() {
+            return None;
+        }
+
+        let ports =
+            self.serving().filter(|(_, serving)| is_closed(serving)).map(|(pod, serving)| {
+                let ports = Text::join(serving.closed_ports.iter().map(u16::to_string), ", ");
+                format!("{pod}: configured, but closed: port {ports}")
+            });
+        let title = format!("{} connections", pods_do(&pods, "refuses", "refuse"));
+        let finding = Finding::error(ErrorCode::Listener, title)
+            .subjects(pods)
+            .evidence_lines(ports)
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "opens the listeners"));
+        Some(finding)
+    }
+
+    /// A sidecar may be a proxy that passes connections on to such a listener.
+    pub(super) fn loopback_listeners(&self) -> Option<Finding> {
+        let mut pods = self.pods_where(|serving| {
+            let is_loopback = |port| serving.loopback_ports.contains(port);
+            !serving.amqp_ports.is_empty() && serving.amqp_ports.iter().all(is_loopback)
+        });
+        pods.retain(|pod| self.pod(pod).is_some_and(|pod| pod.object.spec.containers.len() <= 1));
+        let restart = self.target.kubectl(&["delete", "pod", pods.first()?]);
+
+        let title = format!("{} only on localhost", pods_do(&pods, "listens", "listen"));
+        let finding = Finding::error(ErrorCode::Loopback, title)
+            .subjects(pods)
+            .evidence("each listener for AMQP has a loopback address, which no other pod reaches")
+            .fix(text![
+                "remove the address from the listeners in the brokers' configuration, then: ",
+                restart
+            ])
+            .risk("the restart loses transient messages");
+        Some(finding)
+    }
+
+    /// A single closed virtual host may be on purpose, so only the last one is a problem here.
+    pub(super) fn no_open_vhost(&self) -> Option<Finding> {
+        self.serving()
+            .find_map(|(pod, serving)| closed_vhosts(self.target, pod, serving))
+            .filter(Finding::is_error)
+    }
+
+    /// One finding for each broker.
+    pub(super) fn damaged_files(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (pod, Serving { damaged_files, .. }) in self.serving() {
+            let Some(first) = damaged_files.first() else { continue };
+            let describe = |file: &DamagedFile| {
+                let fault = if file.is_forbidden { "may not be read" } else { "is damaged" };
+                format!("{} {fault}", one_line(&file.path))
+            };
+
+            let title = format!("{pod} cannot read messages of {}", first.owner());
+            let losses: BTreeSet<String> =
+                damaged_files.iter().filter_map(DamagedFile::loss).collect();
+            let risk = Vec::from_iter(losses).join("; ");
+            let finding = Finding::error(ErrorCode::DamagedData, title)
+                .subjects([pod])
+                .evidence_lines(damaged_files.iter().map(describe))
+                .fix(with_remark(mqctl!["recover", self.expected.profile], "keeps a copy"))
+                .risk(if risk.is_empty() { "none" } else { &risk });
+            findings.push(finding);
+        }
+        findings
+    }
+
+    /// One finding for each folder, because each needs its own command.
+    pub(super) fn other_data(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (pod, serving) in self.serving() {
+            for OtherData { path, bytes } in &serving.other_data {
+                let (parent, name) = path.rsplit_once('/').unwrap_or((".", path));
+                let own_name = self.answer_of(pod).map_or(pod, |answer| &answer.node);
+                let aside = format!("{parent}/mqctl-ignored-{name}");
+                let set_aside = self.target.exec(pod, &["mv", "--", path, &aside]);
+
+                let title = format!(
+                    "{pod} ignores {} of queues and messages on its volume",
+                    format_bytes(*bytes)
+                );
+                let risk = "none; clients get this data only from a release with the earlier name, \
+                            namespace and chart";
+                let finding = Finding::error(ErrorCode::OtherData, title)
+                    .subjects([pod])
+                    .evidence(format!("the data belongs to the node name `{}`", one_line(name)))
+                    .evidence(format!("the broker runs as `{own_name}`"))
+                    .fix(with_remark(set_aside, "keeps the folder, and goes on without its data"))
+                    .risk(risk);
+                findings.push(finding);
+            }
+        }
+        findings
+    }
+
+    fn pods_where(&self, condition: impl Fn(&Serving) -> bool) -> Vec<&'a str> {
+        self.serving().filter(|(_, serving)| condition(serving)).map(|(pod, _)| pod).collect()
+    }
+
+    /// Leaves out pods that are stopping, because their preStop hook drains the broker.
+    pub(super) fn serving(&self) -> impl Iterator<Item = (&'a str, &'a Serving)> {
+        self.running()
+            .filter(|(pod, _)| self.pod(pod).is_none_or(|pod| pod.state != PodState::Terminating))
+            .filter_map(|(pod, answer)| Some((pod, answer.serving.as_ref()?)))
+    }
+}
+
+/// The finding for virtual hosts that admit no client. It is a warning while others do.
+///
+/// Source: RabbitMQ documentation, Virtual Hosts, "Limits".
+pub(crate) fn closed_vhosts(target: &Target, pod: &str, serving: &Serving) -> Option<Finding> {
+    let closed = &serving.closed_vhosts;
+    let first = closed.first()?;
+
+    let names: Vec<String> = closed.iter().map(|vhost| format!("`{}`", one_line(vhost))).collect();
+    let title = format!("no client can connect to the virtual host {}", named(&names));
+    let finding = Finding::error(ErrorCode::VhostClosed, title)
+        .warning_if(closed.len() < serving.vhosts)
+        .subjects(closed)
+        .evidence("its limit `max-connections` is 0")
+        .fix(target.exec(pod, &["rabbitmqctl", "clear_vhost_limits", &format!("--vhost={first}")]))
+        .risk("its limit `max-queues` is removed too");
+    Some(finding)
+}

@@ -1,0 +1,222 @@
+//! The problems that only the answers of several brokers show.
+
+use super::Health;
+use super::queue_faults::{self, QueueFault};
+use crate::diagnosis::finding::{Finding, pods_do, with_remark};
+use crate::error::code::ErrorCode;
+use crate::kube::target::Target;
+use crate::rabbitmq::queues::{ClusterQueues, QueueType};
+use crate::rabbitmq::serving::{RaftRole, Serving};
+use crate::rabbitmq::{BrokerStatus, pod_of};
+use crate::system::units::count;
+use crate::text::{mqctl, text};
+
+/// Seconds. A broker that starts while mqctl asks the others is missing from their answers.
+const SETTLED: u64 = 20;
+
+/// Brokers that are connected with each other, each with its pod.
+type Side<'a> = Vec<(&'a str, &'a BrokerStatus)>;
+
+impl<'a> Health<'a> {
+    /// Source: RabbitMQ documentation, Clustering and Network Partitions.
+    pub(super) fn partition(&self) -> Option<Finding> {
+        let by_network = self.sides(|answer| answer.reachable.as_ref());
+        if by_network.len() > 1 {
+            let wait = mqctl!["doctor", self.expected.profile, "--wait"];
+            let risk = "none; do not restart a broker of the majority until then";
+            let finding = self
+                .partition_finding("the network separates the brokers", &by_network)
+                .fix(text!["repair the network between these sides, then: ", wait])
+                .risk(risk);
+            return Some(finding);
+        }
+
+        // Mnesia does not merge its copies when the network returns. A paused broker joins again.
+        let by_metadata = self.sides(|answer| answer.up.as_ref().filter(|_| !answer.is_paused));
+        let [_, others @ ..] = &by_metadata[..] else { return None };
+        let restarted: Vec<&str> = others.iter().flatten().map(|(pod, _)| *pod).collect();
+        if restarted.is_empty() {
+            return None;
+        }
+
+        let risk = format!(
+            "queues and users that only {} got since the partition are lost, with their messages",
+            restarted.join(", ")
+        );
+        let finding = self
+            .partition_finding("the brokers stay split after a network partition", &by_metadata)
+            .fix(self.target.kubectl(&["delete", "pod"]).args(&restarted))
+            .risk(risk);
+        Some(finding)
+    }
+
+    /// Groups the members of one cluster by whom they list, the largest group first. A connection
+    /// always works in both directions, so one broker's word for it is enough.
+    fn sides(&self, list: fn(&BrokerStatus) -> Option<&Vec<String>>) -> Vec<Side<'a>> {
+        let replicas = self.expected.pods.len();
+        let members = self.answers.iter().copied().filter(|(_, answer)| {
+            (answer.running == Some(true) || answer.is_paused)
+                && answer.uptime > Some(SETTLED)
+                && answer.members.as_ref().is_some_and(|members| members.len() == replicas)
+                && list(answer).is_some()
+        });
+        let names = |answer: &BrokerStatus, pod: &str| {
+            list(answer).into_iter().flatten().any(|broker| pod_of(broker) == pod)
+        };
+
+        let mut sides: Vec<Side<'a>> = Vec::new();
+        for (pod, answer) in members {
+            let is_connected = |(peer, of_peer): &(&str, &BrokerStatus)| {
+                names(answer, peer) || names(of_peer, pod)
+            };
+            match sides.iter_mut().find(|side| side.iter().all(is_connected)) {
+                Some(side) => side.push((pod, answer)),
+                None => sides.push(vec![(pod, answer)]),
+            }
+        }
+        sides.sort_by_key(|side| std::cmp::Reverse(side.len()));
+        sides
+    }
+
+    fn partition_finding(&self, title: &str, sides: &[Side<'_>]) -> Finding {
+        let describe = |side: &Side<'_>| {
+            let pods: Vec<String> = side.iter().map(|(pod, _)| self.with_node(pod)).collect();
+            let state = if 2 * side.len() > self.expected.pods.len() {
+                "majority"
+            } else if side.iter().all(|(_, answer)| answer.is_paused) {
+                "minority, paused"
+            } else {
+                "minority, its publishers get no confirms from replicated queues"
+            };
+            format!("{}: {state}", pods.join(", "))
+        };
+
+        Finding::error(ErrorCode::Partition, title)
+            .subjects(sides.iter().flatten().map(|(pod, _)| *pod))
+            .evidence_lines(sides.iter().map(describe))
+    }
+
+    fn with_node(&self, pod: &str) -> String {
+        match self.pod(pod).and_then(|pod| pod.node.as_ref()) {
+            Some(node) => format!("{pod} (node {node})"),
+            None => pod.to_owned(),
+        }
+    }
+
+    /// Mnesia has no leader, and its members are those that a broker reports as up.
+    pub(super) fn metadata_store(&self) -> Option<Finding> {
+        if !self.running().all(|(_, answer)| answer.khepri == Some(true)) {
+            return self.incomplete_mnesia();
+        }
+
+        let problem = self.raft_problem(|serving| serving.metadata_store)?;
+        let finding = Finding::error(ErrorCode::MetadataStore, format!("Khepri {problem}"))
+            .evidence("clients may be unable to declare queues, or to log in as a new user")
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
+        Some(finding)
+    }
+
+    fn incomplete_mnesia(&self) -> Option<Finding> {
+        let (pod, serving) = self.serving().find(|(_, serving)| serving.unknown_queues > 0)?;
+
+        let queues = count(serving.unknown_queues, "queue");
+        let title = format!("{pod} does not find {queues} that the other brokers serve");
+        let finding = Finding::error(ErrorCode::MetadataStore, title)
+            .subjects([pod])
+            .evidence("its copy of Mnesia is incomplete: it drops the messages for these queues")
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "restarts that broker"));
+        Some(finding)
+    }
+
+    /// RabbitMQ starts the coordinator with the first stream.
+    pub(super) fn stream_coordinator(&self) -> Option<Finding> {
+        if !self.running().any(|(_, answer)| answer.has_streams) {
+            return None;
+        }
+
+        let problem = self.raft_problem(|serving| serving.stream_coordinator)?;
+        let title = format!("the stream coordinator {problem}");
+        let finding = Finding::error(ErrorCode::StreamCoordinator, title)
+            .evidence("consumers of streams are refused, and a stream that stops stays down")
+            .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
+        Some(finding)
+    }
+
+    /// Describes what a Raft cluster lacks that needs a member on every broker.
+    fn raft_problem(&self, role: fn(&Serving) -> Option<RaftRole>) -> Option<String> {
+        let roles: Vec<(&str, RaftRole)> =
+            self.serving().filter_map(|(pod, serving)| Some((pod, role(serving)?))).collect();
+        let pods_with = |wanted| {
+            let having = roles.iter().filter(|(_, role)| *role == wanted);
+            having.map(|(pod, _)| *pod).collect::<Vec<_>>()
+        };
+
+        let without_member = pods_with(RaftRole::Down);
+        if !without_member.is_empty() {
+            return Some(format!("does not run on {}", without_member.join(", ")));
+        }
+        let have_all_answered = roles.len() == self.expected.pods.len();
+        (have_all_answered && pods_with(RaftRole::Leader).is_empty())
+            .then(|| "has no leader".to_owned())
+    }
+
+    /// A queue that has fewer members than it was declared with, but runs them all, is no problem
+    /// here. `status` and `doctor` warn of it.
+    pub(super) fn queues(&self) -> Vec<Finding> {
+        let reports = self.running().filter_map(|(_, answer)| answer.impaired_queues());
+        let Some(cluster) = ClusterQueues::mildest(reports) else { return Vec::new() };
+
+        let faults = queue_faults::find(cluster, &self.state.expected_pods(self.names));
+        let (running, down): (Vec<&QueueFault<'_>>, Vec<_>) =
+            faults.iter().filter(|fault| fault.lacks_member()).partition(|fault| fault.runs());
+        let (classic, replicated): (Vec<_>, Vec<_>) =
+            down.into_iter().partition(|fault| fault.queue.kind == QueueType::Classic);
+
+        let mut stopped: Vec<String> = queue_faults::describe_vhosts(cluster).collect();
+        stopped.extend(queue_faults::describe(classic));
+        let problems = [
+            (ErrorCode::QqLeaderless, queue_faults::describe(replicated)),
+            (ErrorCode::StoppedQ, stopped),
+            (ErrorCode::QqMembers, queue_faults::describe(running)),
+        ];
+
+        let mut findings = Vec::new();
+        for (code, lines) in problems.into_iter().filter(|(_, lines)| !lines.is_empty()) {
+            let finding = Finding::error(code, code.title()).evidence_lines(lines);
+            findings.push(finding.fix(mqctl!["recover", self.expected.profile]));
+        }
+        findings
+    }
+
+    /// A ready pod whose broker answers neither mqctl nor the other brokers hangs.
+    pub(super) fn hanging_brokers(&self) -> Option<Finding> {
+        let pods: Vec<&str> = self
+            .state
+            .ready()
+            .filter(|pod| self.answer_of(pod).is_none() && self.is_reached(pod) == Some(false))
+            .collect();
+        if pods.is_empty() {
+            return None;
+        }
+
+        let finding = frozen(self.target, &pods);
+        Some(finding.evidence("the pod is still ready, so the Service sends clients to it"))
+    }
+
+    /// Whether another broker reaches the one in this pod. `None` if no broker has said so.
+    pub(super) fn is_reached(&self, pod: &str) -> Option<bool> {
+        self.running()
+            .filter_map(|(_, answer)| answer.reachable.as_ref())
+            .map(|brokers| brokers.iter().any(|broker| pod_of(broker) == pod))
+            .max()
+    }
+}
+
+/// The finding for brokers that hang, still without its evidence.
+pub(crate) fn frozen(target: &Target, pods: &[&str]) -> Finding {
+    let title = format!("{} neither mqctl nor another broker", pods_do(pods, "answers", "answer"));
+    Finding::error(ErrorCode::Frozen, title)
+        .subjects(pods.iter().copied())
+        .fix(target.kubectl(&["delete", "pod", "--grace-period", "30"]).args(pods))
+        .risk("transient messages and messages that it has not confirmed are lost")
+}

@@ -1,0 +1,113 @@
+//! Reads what [`Health`] needs, for the commands that do not read it anyway.
+
+use anyhow::{Result, bail};
+
+use super::{ExpectedHealth, Health, silent_nodes};
+use crate::chart::ResourceNames;
+use crate::diagnosis::finding::Finding;
+use crate::kube::kubectl;
+use crate::kube::target::Target;
+use crate::live::failed_read::FailedRead;
+use crate::live::observe::require_readable;
+use crate::live::state::ClusterState;
+use crate::rabbitmq::{self, BrokerStatus, Detail, StatusQuery};
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
+use crate::system::secret::{SecretKind, SecretStore};
+
+/// The release to examine.
+pub(crate) struct HealthQuery<'a> {
+    pub(crate) expected: &'a ExpectedHealth,
+    pub(crate) target: &'a Target,
+    pub(crate) names: &'a ResourceNames,
+    pub(crate) secrets: &'a SecretStore,
+}
+
+#[derive(Default)]
+pub(crate) struct HealthReport {
+    pub(crate) problems: Vec<Finding>,
+    pub(crate) failed: Vec<FailedRead>,
+    /// The brokers that have answered.
+    pub(crate) answers: Vec<BrokerStatus>,
+}
+
+impl HealthQuery<'_> {
+    /// Reads the pods and the Service beside the brokers. It reads no record of an operation,
+    /// so a plan that is running does not count as a problem.
+    pub(crate) fn fetch(&self, tools: &CommandRunner) -> Result<HealthReport> {
+        let mut objects = vec![format!("service/{}", self.names.client_service())];
+        objects.extend(self.expected.pods.iter().map(|pod| format!("pod/{pod}")));
+
+        let mut calls = self.broker_calls();
+        calls.push(kubectl::get(self.target, &objects));
+        let mut replies = self.run(tools, &calls)?;
+        let Some(get) = replies.pop() else { bail!("an answer is missing") };
+
+        if let Err(error) = require_readable(&get) {
+            let failed = vec![FailedRead::from_error("kubectl get", error)];
+            return Ok(HealthReport { failed, ..HealthReport::default() });
+        }
+        let mut state = ClusterState::from_objects(&kubectl::items(&get), self.names)?;
+        Ok(self.report(&mut state, &replies))
+    }
+
+    /// Asks only the brokers. Pods on nodes that do not answer are marked in `state`.
+    pub(crate) fn ask_brokers(
+        &self,
+        tools: &CommandRunner,
+        state: &mut ClusterState,
+    ) -> Result<HealthReport> {
+        let replies = self.run(tools, &self.broker_calls())?;
+        Ok(self.report(state, &replies))
+    }
+
+    fn broker_calls(&self) -> Vec<CommandSpec> {
+        let ExpectedHealth { pods, username, .. } = self.expected;
+        let query = StatusQuery::default().with([Detail::QueueReport]);
+        query.commands(self.target, pods.iter().map(String::as_str), username, self.secrets)
+    }
+
+    fn run(&self, tools: &CommandRunner, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {
+        let mut give_up = |so_far: &[CommandOutput]| {
+            silent_nodes::find(tools, self.target, &self.expected.pods, so_far)
+        };
+        tools
+            .run_all_watching(calls, self.secrets, silent_nodes::PATIENCE, &mut give_up)
+            .into_iter()
+            .collect()
+    }
+
+    fn report(&self, state: &mut ClusterState, replies: &[CommandOutput]) -> HealthReport {
+        let Self { expected, target, names, secrets } = *self;
+        silent_nodes::mark(&mut state.pods, &expected.pods, replies);
+
+        let mut answers = Vec::new();
+        let mut failed = Vec::new();
+        for (pod, reply) in expected.pods.iter().zip(replies) {
+            let read = format!("kubectl exec {pod}");
+            match rabbitmq::read(reply) {
+                Ok(answer) => {
+                    let lacks_queues = answer.queue_report.as_ref().is_some_and(|report| {
+                        report.impaired.as_ref().is_none_or(|queues| !queues.silent.is_empty())
+                    });
+                    let lacks_login = secrets.get(SecretKind::Password).is_some()
+                        && answer.login.is_none()
+                        && answer.external_login().is_none();
+                    if !answer.is_whole() || lacks_queues || lacks_login {
+                        failed.push(FailedRead::new(read, "the broker's answer is incomplete"));
+                    }
+                    answers.push((pod.as_str(), answer));
+                }
+                Err(reason) => failed.push(FailedRead::new(read, reason)),
+            }
+        }
+
+        let answered = answers.iter().map(|(pod, answer)| (*pod, answer)).collect();
+        let health = Health { expected, target, names, state, answers: answered, secrets };
+        let problems = health.problems();
+        HealthReport {
+            problems,
+            failed,
+            answers: answers.into_iter().map(|(_, answer)| answer).collect(),
+        }
+    }
+}

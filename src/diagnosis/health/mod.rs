@@ -1,0 +1,135 @@
+//! The one definition of a healthy release: clients are served. Ready pods alone prove nothing,
+//! because an empty broker is ready too.
+//!
+//! `status`, `doctor`, `recover`, `list` and the last check of a plan read the release in their own
+//! ways, and all pass what they have read to `Health::problems`.
+
+use super::finding::Finding;
+use crate::chart::ResourceNames;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::profile::Release;
+use crate::rabbitmq::BrokerStatus;
+use crate::system::secret::{SecretKind, SecretStore};
+
+pub(crate) use brokers::closed_vhosts;
+pub(crate) use cluster::frozen;
+
+mod brokers;
+mod cluster;
+pub(crate) mod fetch;
+mod objects;
+pub mod queue_faults;
+pub(crate) mod silent_nodes;
+
+/// What the profile expects of the brokers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExpectedHealth {
+    /// The profile's name, for fixes.
+    pub profile: String,
+    pub pods: Vec<String>,
+    pub username: String,
+    /// The chart does not give the brokers the Erlang cookie of mqctl's Secret, so any cookie is
+    /// accepted.
+    pub any_cookie: bool,
+    /// The login is not checked.
+    pub any_password: bool,
+}
+
+impl ExpectedHealth {
+    pub(crate) fn of(release: &Release) -> Self {
+        Self {
+            profile: release.profile.name.clone(),
+            pods: release.names.pods.clone(),
+            username: release.profile.credentials.username.clone(),
+            any_cookie: release.profile.is_kept_by_broker(SecretKind::ErlangCookie),
+            // The first user of another installation may be retired, and clients use their own.
+            any_password: release.profile.unmanaged().is_some(),
+        }
+    }
+
+    /// The first problem that the answer of this broker shows by itself.
+    pub(crate) fn problem(
+        &self,
+        pod: &str,
+        answer: &BrokerStatus,
+        secrets: &SecretStore,
+    ) -> Option<Failure> {
+        self.problems_of(pod, answer, secrets).first().map(to_failure)
+    }
+}
+
+/// A release as it was read.
+pub(crate) struct Health<'a> {
+    pub(crate) expected: &'a ExpectedHealth,
+    pub(crate) target: &'a Target,
+    pub(crate) names: &'a ResourceNames,
+    pub(crate) state: &'a ClusterState,
+    /// The brokers that have answered, each with its pod.
+    pub(crate) answers: Vec<(&'a str, &'a BrokerStatus)>,
+    /// The credentials that the brokers should have. One that is absent is not compared.
+    pub(crate) secrets: &'a SecretStore,
+}
+
+impl<'a> Health<'a> {
+    /// Returns all that is certainly wrong, causes before their consequences. A ready broker that
+    /// did not answer is not among them: the caller reports it as a failed read.
+    pub(crate) fn problems(&self) -> Vec<Finding> {
+        let mut problems = Vec::new();
+        problems.extend(self.unfinished_operations());
+        problems.extend(self.lost_nodes());
+        problems.extend(self.partition());
+        problems.extend(self.hanging_brokers());
+
+        problems.extend(self.stopped_by_hand());
+        problems.extend(self.in_maintenance());
+        problems.extend(self.closed_listeners());
+        problems.extend(self.loopback_listeners());
+        problems.extend(self.no_open_vhost());
+        problems.extend(self.damaged_files());
+        problems.extend(self.other_data());
+        for (pod, answer) in &self.answers {
+            problems.extend(self.expected.problems_of(pod, answer, self.secrets));
+        }
+        problems.extend(self.other_secret());
+        problems.extend(self.pods_not_ready());
+        problems.extend(self.services());
+
+        problems.extend(self.metadata_store());
+        problems.extend(self.stream_coordinator());
+        problems.extend(self.queues());
+
+        // Each broker reports the alarms of the whole cluster.
+        let mut distinct = Vec::new();
+        for problem in problems {
+            if !distinct.contains(&problem) {
+                distinct.push(problem);
+            }
+        }
+        distinct
+    }
+
+    fn answer_of(&self, pod: &str) -> Option<&'a BrokerStatus> {
+        self.answers.iter().find(|(name, _)| *name == pod).map(|(_, answer)| *answer)
+    }
+
+    /// The brokers that have booted.
+    fn running(&self) -> impl Iterator<Item = (&'a str, &'a BrokerStatus)> {
+        self.answers.iter().copied().filter(|(_, answer)| answer.running == Some(true))
+    }
+}
+
+/// The error for a command that cannot go on because of this problem. Its kind is `Mismatch` if
+/// waiting does not help.
+pub(crate) fn to_failure(problem: &Finding) -> Failure {
+    let kind = match problem.code {
+        ErrorCode::CredMismatch | ErrorCode::OtherData => ErrorKind::Mismatch,
+        _ => ErrorKind::Failed,
+    };
+
+    let lines: Vec<&str> =
+        std::iter::once(&problem.title).chain(&problem.evidence).map(String::as_str).collect();
+    Failure::new(kind, lines.join("\n  ")).hint(problem.fix.clone()).code(problem.code)
+}

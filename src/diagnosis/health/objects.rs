@@ -1,0 +1,204 @@
+//! The problems that the objects of Kubernetes and Helm show.
+
+use serde_json::{Value, json};
+
+use super::Health;
+use crate::diagnosis::finding::{Finding, pods_do, with_remark};
+use crate::error::code::ErrorCode;
+use crate::kube::objects::{Service, ServicePort};
+use crate::live::state::{BrokerPod, PodState};
+use crate::system::secret::SecretKind;
+use crate::text::{Command, Text, mqctl, text};
+
+impl Health<'_> {
+    pub(super) fn pod(&self, name: &str) -> Option<&BrokerPod> {
+        self.state.pods.iter().find(|pod| pod.name == name)
+    }
+
+    pub(super) fn unfinished_operations(&self) -> Vec<Finding> {
+        let doctor = mqctl!["doctor", self.expected.profile];
+        let mut findings = Vec::new();
+
+        let is_changing = self.state.lease.as_ref().is_some_and(|lease| !lease.is_expired);
+        if let Some(release) = self.state.release.get().filter(|release| release.pending())
+            && !is_changing
+        {
+            let title = format!("the Helm release is {}", release.status);
+            findings.push(Finding::error(ErrorCode::HelmPending, title).fix(doctor.clone()));
+        }
+
+        let unfinished = self.state.unfinished_of(&self.expected.profile, &self.target.release);
+        findings.extend(unfinished.map(|operation| operation.finding()));
+        if let Some(problem) = self.state.stored_journal.problem() {
+            findings.push(problem.finding(
+                self.target,
+                &self.names.journal,
+                &self.expected.profile,
+            ));
+        }
+        for claim in &self.state.claims {
+            if claim.metadata.deletion_timestamp.is_some() {
+                let title = format!("Kubernetes is deleting {}", claim.metadata.name);
+                findings.push(Finding::error(ErrorCode::Terminating, title).fix(doctor.clone()));
+            }
+        }
+        findings
+    }
+
+    /// A pod that restarts takes its credentials from the Secret.
+    pub(super) fn other_secret(&self) -> Option<Finding> {
+        let in_cluster = self.state.secret.as_ref()?;
+        let differs = SecretKind::BOTH.into_iter().any(|kind| {
+            let both = self.secrets.get(kind).zip(in_cluster.get(kind));
+            both.is_some_and(|(local, stored)| local.fingerprint() != stored.fingerprint())
+        });
+
+        let title = "the profile and mqctl's Secret have different credentials";
+        let verify = mqctl!["credentials", "show", self.expected.profile];
+        differs.then(|| Finding::error(ErrorCode::CredMismatch, title).fix(verify))
+    }
+
+    /// One finding for each pod on a node that does not answer. A deletion by force lets the pod
+    /// start on another node with its volume. If the volume cannot follow, `doctor` says so next.
+    ///
+    /// Source: Kubernetes documentation, Force Delete StatefulSet Pods.
+    pub(super) fn lost_nodes(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for pod in self.state.pods.iter().filter(|pod| pod.state == PodState::NodeLost) {
+            let name = &pod.name;
+            let node = pod.node.as_deref().unwrap_or("?");
+            let title = format!("node {node} of {name} does not answer");
+            let finding = Finding::error(ErrorCode::NodeLost, title).subjects([name]);
+
+            findings.push(if self.is_reached(name) == Some(true) {
+                let wait = mqctl!["doctor", self.expected.profile, "--wait"];
+                finding
+                    .evidence(format!(
+                        "the other brokers still reach {name}: only the kubelet is silent"
+                    ))
+                    .fix(text![format!("restart the kubelet of {node}, then: "), wait])
+                    .risk("none; do not delete the pod by force while its broker runs")
+            } else {
+                let delete = ["delete", "pod", name, "--force", "--grace-period", "0"];
+                finding
+                    .evidence("Kubernetes does not replace the pod of a StatefulSet by itself")
+                    .fix(with_remark(self.target.kubectl(&delete), "if the node is off"))
+                    .risk("none if the node is off; otherwise two brokers may write to one volume")
+            });
+        }
+        findings
+    }
+
+    pub(super) fn pods_not_ready(&self) -> Option<Finding> {
+        let is_ready = |name: &str| self.pod(name).is_some_and(|pod| pod.state == PodState::Ready);
+        let pods: Vec<&str> =
+            self.expected.pods.iter().map(String::as_str).filter(|pod| !is_ready(pod)).collect();
+        if pods.is_empty() {
+            return None;
+        }
+
+        let title = format!("{} not ready", pods_do(&pods, "is", "are"));
+        let finding = Finding::error(ErrorCode::NotReady, title).subjects(pods);
+        Some(finding.fix(mqctl!["doctor", self.expected.profile]))
+    }
+
+    /// Computes the endpoints as Kubernetes does. That needs no further permission, and also finds
+    /// a port that leads to no listener.
+    pub(super) fn services(&self) -> Option<Finding> {
+        let ready: Vec<&BrokerPod> =
+            self.state.pods.iter().filter(|pod| pod.state == PodState::Ready).collect();
+        if ready.is_empty() {
+            return None;
+        }
+
+        let name = self.names.client_service();
+        let (cause, fix) = match &self.state.client_service {
+            None => ("it does not exist".to_owned(), mqctl!["upgrade", self.expected.profile]),
+            Some(service) => {
+                self.wrong_selector(service, &ready).or_else(|| self.wrong_port(service, &ready))?
+            }
+        };
+
+        let title = format!("Service {name} leads clients to no broker");
+        let finding = Finding::error(ErrorCode::NoEndpoints, title)
+            .subjects([name])
+            .evidence(cause)
+            .fix(with_remark(fix, "restores the Service"));
+        Some(finding)
+    }
+
+    /// Returns the cause and the fix.
+    fn wrong_selector(&self, service: &Service, ready: &[&BrokerPod]) -> Option<(String, Command)> {
+        let selector = &service.spec.selector;
+        let is_selected = |pod: &&BrokerPod| {
+            selector.iter().all(|(key, value)| pod.object.metadata.label(key) == Some(value))
+        };
+        // A Service without ports only gives a DNS name, and needs no selector.
+        let lacks_selector = selector.is_empty() && !service.spec.ports.is_empty();
+        if !lacks_selector && ready.iter().any(is_selected) {
+            return None;
+        }
+
+        let fix = match &self.state.stateful_set {
+            Some(set) => self
+                .patch_service("/spec/selector", &set.manifest["spec"]["selector"]["matchLabels"]),
+            None => mqctl!["doctor", self.expected.profile],
+        };
+        if lacks_selector {
+            return Some((
+                "it has no selector, so no new pod becomes its endpoint".to_owned(),
+                fix,
+            ));
+        }
+
+        let labels = Text::join(selector.iter().map(|(key, value)| format!("{key}={value}")), ",");
+        Some((format!("no ready pod has the labels of its selector: {labels}"), fix))
+    }
+
+    fn patch_service(&self, field: &str, value: &Value) -> Command {
+        // `add` also replaces a field that exists.
+        let patch = json!([{"op": "add", "path": field, "value": value}]).to_string();
+        let name = self.names.client_service();
+        self.target.kubectl(&["patch", "service", name, "--type", "json", "--patch", &patch])
+    }
+
+    /// Some charts have a port for TLS that nothing listens on, so one port for AMQP is enough.
+    fn wrong_port(&self, service: &Service, ready: &[&BrokerPod]) -> Option<(String, Command)> {
+        let (pod, serving) = ready.iter().find_map(|pod| {
+            let serving = self.answer_of(&pod.name)?.serving.as_ref()?;
+            (!serving.amqp_ports.is_empty()).then_some((pod, serving))
+        })?;
+
+        let leads_somewhere = |port: &ServicePort| {
+            let target = port.target();
+            pod.object.spec.containers.iter().any(|container| {
+                let number = container.resolve_port(&target);
+                if container.name == self.names.container {
+                    serving.amqp_ports.iter().any(|open| open.to_string() == number)
+                } else {
+                    // A sidecar may be a proxy.
+                    container.has_port(number)
+                }
+            })
+        };
+
+        let for_amqp: Vec<&ServicePort> =
+            service.spec.ports.iter().filter(|port| port.name.contains("amqp")).collect();
+        let first = for_amqp.first()?;
+        if for_amqp.iter().any(|port| leads_somewhere(port)) {
+            return None;
+        }
+
+        let position = service.spec.ports.iter().position(|port| port.name == first.name)?;
+        let open = serving.amqp_ports[0];
+        let cause = format!(
+            "its port {} leads to {}; the brokers listen on {open}",
+            first.port,
+            first.target()
+        );
+        Some((
+            cause,
+            self.patch_service(&format!("/spec/ports/{position}/targetPort"), &json!(open)),
+        ))
+    }
+}

@@ -1,0 +1,95 @@
+//! Finds Kubernetes nodes that do not answer. Kubernetes needs almost a minute to notice that, and
+//! a call into one of their pods hangs until its time limit.
+
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::kube::kubectl;
+use crate::kube::target::Target;
+use crate::live::state::{BrokerPod, PodState};
+use crate::system::clock;
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+
+/// After this time, mqctl looks for the reason why a call into a pod has not ended.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(4);
+
+/// A kubelet starts a program that does nothing within this time, unless its node is overloaded.
+const LIMIT: Duration = Duration::from_secs(7);
+
+/// Seconds after which a kubelet renews the Lease of its node.
+const HEARTBEAT: i64 = 10;
+
+/// Returns the positions of the pods that are not worth waiting for. `so_far` has the reply to a
+/// call into each pod, which counts as timed out while the call runs.
+pub(crate) fn find(
+    tools: &CommandRunner,
+    target: &Target,
+    pods: &[String],
+    so_far: &[CommandOutput],
+) -> Vec<usize> {
+    let awaited: Vec<usize> = (0..pods.len()).filter(|index| so_far[*index].timed_out).collect();
+    let calls: Vec<_> = awaited
+        .iter()
+        .map(|index| kubectl::exec_nothing(target, &pods[*index]).with_timeout(LIMIT))
+        .collect();
+
+    let replies = tools.run_all(&calls, &SecretStore::default());
+    let is_lost = |(index, reply): &(usize, Result<CommandOutput>)| {
+        reply.as_ref().is_ok_and(|reply| {
+            is_unreachable(reply)
+                || (reply.timed_out && !has_heartbeat(tools, target, &pods[*index]))
+        })
+    };
+    awaited.into_iter().zip(replies).filter(is_lost).map(|(index, _)| index).collect()
+}
+
+/// Whether the pod's node renews its Lease on time, and so is only slow. Returns `false` if the
+/// user may not read that Lease.
+///
+/// Source: Kubernetes documentation, Leases, "Node heartbeats".
+fn has_heartbeat(tools: &CommandRunner, target: &Target, pod: &str) -> bool {
+    let read = |call: CommandSpec, field: &str| {
+        let reply = tools.run(&call.with_timeout(LIMIT), &SecretStore::default()).ok()?;
+        Some(kubectl::items(&reply).first()?["spec"][field].as_str()?.to_owned())
+    };
+
+    let now = Timestamp(clock::now().as_second());
+    let renewed = read(kubectl::get(target, &[format!("pod/{pod}")]), "nodeName")
+        .and_then(|node| read(kubectl::get_node_lease(target, &node), "renewTime"))
+        .and_then(|time| Timestamp::read(&time));
+    renewed.is_some_and(|renewed| renewed.plus(HEARTBEAT) >= now)
+}
+
+/// Sets the state of the pods whose nodes did not answer. If no node has answered, the API server
+/// may be unable to reach any of them, so nothing is known.
+pub(crate) fn mark(pods: &mut [BrokerPod], names: &[String], replies: &[CommandOutput]) {
+    let calls = || names.iter().zip(replies);
+    let answering_nodes: Vec<String> = pods
+        .iter()
+        .filter(|pod| calls().any(|(name, reply)| *name == pod.name && reply.success()))
+        .filter_map(|pod| pod.node.clone())
+        .collect();
+    if answering_nodes.is_empty() {
+        return;
+    }
+
+    for pod in pods {
+        let is_on_other_node =
+            pod.node.as_ref().is_some_and(|node| !answering_nodes.contains(node));
+        if is_on_other_node && calls().any(|(name, reply)| *name == pod.name && is_silent(reply)) {
+            pod.state = PodState::NodeLost;
+        }
+    }
+}
+
+/// A call that only ran into its time limit proves nothing: a broker may hang on a sound node.
+fn is_silent(reply: &CommandOutput) -> bool {
+    reply.is_given_up() || is_unreachable(reply)
+}
+
+fn is_unreachable(reply: &CommandOutput) -> bool {
+    reply.stderr.contains("error dialing backend")
+}

@@ -1,0 +1,161 @@
+//! Lint rules predict problems of a release with its present chart and values: at the next full
+//! shutdown, at the restart of a pod, or at a deletion. They are pure and check plain objects,
+//! either rendered by Helm or read from Kubernetes.
+
+use serde_json::{Value, json};
+
+use crate::error::code::ErrorCode;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::profile::{Release, Warning};
+use crate::text::{Span, Style, Text, mqctl, text};
+use crate::ui::page::Page;
+use manifests::Workload;
+
+pub use manifests::Manifests;
+pub(crate) use probe::needs_booted_broker;
+pub(crate) use rules::{blank_member_risk, probe_fix, publishing, survived};
+
+mod credentials;
+mod fixes;
+mod manifests;
+mod probe;
+mod rules;
+
+/// A predicted problem and its fix.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LintWarning {
+    pub code: ErrorCode,
+    /// `StatefulSet/prodmq`
+    pub subject: String,
+    /// The effect on messages, clients or time, in one sentence.
+    pub message: String,
+    /// A line for the profile, a command, or advice in words.
+    pub fix: Text,
+}
+
+impl LintWarning {
+    /// The fix, if it is just a line `values: {…}` for the profile.
+    pub(crate) fn values_line(&self) -> Option<&str> {
+        match self.fix.spans() {
+            [Span::Setting(line)] if line.starts_with("values:") => Some(line),
+            _ => None,
+        }
+    }
+
+    /// For the log of a pipeline.
+    pub(crate) fn in_one_line(&self) -> String {
+        format!("forecast: {}: {}; fix: {}", self.code, self.message, self.fix)
+    }
+}
+
+/// Runs all rules. They find nothing if the objects do not contain the pod template. The commands
+/// in the fixes are for `target`.
+pub fn forecast(manifests: &Manifests<'_>, target: &Target) -> Vec<LintWarning> {
+    let spec = match StatefulSet::find(manifests.objects, manifests.name) {
+        Ok(set) => set.unwrap_or_default().spec,
+        Err(error) => {
+            return vec![LintWarning {
+                code: ErrorCode::Admission,
+                subject: format!("StatefulSet/{}", manifests.name),
+                message: format!("the risks are unknown: {error}"),
+                fix: "correct the type of the value under `values`".into(),
+            }];
+        }
+    };
+    let pod = &spec.template.spec;
+    let Some(broker) = pod.container(manifests.container).or(pod.containers.first()) else {
+        return Vec::new();
+    };
+
+    let workload = Workload { manifests: *manifests, target, spec: &spec, pod, broker };
+    rules::RULES.iter().filter_map(|rule| rule(&workload)).collect()
+}
+
+/// Runs all rules on the objects of a profile's release, with fixes that fit the profile.
+pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<LintWarning> {
+    let Release { profile, target, names } = release;
+    let manifests = Manifests {
+        objects,
+        name: &names.stateful_set,
+        container: &names.container,
+        base: &names.data_dir,
+        family: profile.chart_family(),
+        secret: profile.chart.plain_secrets().is_empty().then_some(names.secret.as_str()),
+        secret_keys: profile.secret_keys(),
+    };
+
+    let mut warnings = forecast(&manifests, target);
+    for warning in &mut warnings {
+        if let Some(line) = warning.values_line() {
+            warning.fix = Text::setting(profile.adapt_line(line));
+        }
+    }
+    warnings
+}
+
+/// Adapts the warnings to the existing cluster.
+pub(crate) fn beside(
+    mut forecast: Vec<LintWarning>,
+    state: &ClusterState,
+    release: &Release,
+) -> Vec<LintWarning> {
+    // If the headless Service already publishes pods that are not ready, Helm keeps that field.
+    let has_headless = state.services.iter().any(|name| name == release.names.headless_service());
+    if has_headless && !state.hides_not_ready_pods {
+        forecast.retain(|warning| warning.code != ErrorCode::Dns);
+    }
+
+    // The pod management policy of an existing StatefulSet is immutable.
+    if state.stateful_set.is_some() {
+        let profile = &release.profile;
+        for warning in &mut forecast {
+            if matches!(warning.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
+                warning.fix = recreate_fix(&profile.name, &warning.fix, profile.is_parallel());
+            }
+        }
+    }
+    forecast
+}
+
+/// Says how to make an existing StatefulSet create its pods in parallel. `line` is the line for the
+/// profile. It is left out if the profile asks for that already.
+pub(crate) fn recreate_fix(name: &str, line: &Text, is_in_profile: bool) -> Text {
+    let upgrade = mqctl!["upgrade", name, "--recreate-statefulset"];
+    if is_in_profile { upgrade.into() } else { text![line, "     in the profile, then: ", upgrade] }
+}
+
+/// The profile's warnings, without the one about an even number of brokers if a lint warning says
+/// the same.
+pub(crate) fn remaining_warnings<'a>(
+    warnings: &'a [Warning],
+    forecast: &[LintWarning],
+) -> impl Iterator<Item = &'a Warning> {
+    let is_even = forecast.iter().any(|warning| warning.code == ErrorCode::TwoNodes);
+    warnings.iter().filter(move |warning| !(is_even && warning.path == "replicas"))
+}
+
+pub(crate) fn to_json(forecast: &[LintWarning]) -> Value {
+    forecast
+        .iter()
+        .map(|LintWarning { code, subject, message, fix }| {
+            json!({"code": code.as_str(), "subject": subject, "message": message, "fix": fix})
+        })
+        .collect()
+}
+
+/// The forecast section of the output. It is empty if there are no warnings.
+pub(crate) fn page(forecast: &[LintWarning]) -> Page {
+    let mut page = Page::new();
+    let Some(width) = forecast.iter().map(|warning| warning.code.as_str().len()).max() else {
+        return page;
+    };
+
+    page.line("forecast: expected problems, and how to prevent them");
+    for warning in forecast {
+        page.fact(format!("  {:<width$}  ", warning.code.as_str()), &warning.message);
+        page.fact(text![" ".repeat(width + 4), Style::Label.text("fix:"), " "], &warning.fix);
+    }
+    page
+}

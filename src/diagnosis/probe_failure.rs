@@ -1,0 +1,65 @@
+//! Reads from the events of a pod why the kubelet killed its container, and what the newest warning
+//! is.
+
+use super::catalog::Name;
+use crate::kube::objects::pod::StateDetails;
+use crate::kube::objects::{Event, Metadata};
+use crate::system::timestamp::Timestamp;
+
+/// The newest event that says that the kubelet killed a container because of a failed probe.
+pub struct ProbeFailure {
+    /// The name of the probe in the container's specification, such as `livenessProbe`.
+    pub probe: String,
+    pub message: String,
+    at: Option<Timestamp>,
+}
+
+impl ProbeFailure {
+    /// Finds the event for this container among the events of the namespace.
+    pub fn find(events: &[Event], pod: &str, container: &str) -> Option<Self> {
+        events
+            .iter()
+            .filter(|event| event.involved_object.name == pod && event.reason == "Killing")
+            .filter_map(|event| Self::parse(event, container))
+            .max_by_key(|failure| failure.at)
+    }
+
+    fn parse(event: &Event, container: &str) -> Option<Self> {
+        let groups = Name::KilledByProbe.pattern().captures(&event.message)?;
+        if &groups["container"] != container {
+            return None;
+        }
+
+        Some(Self {
+            probe: format!("{}Probe", &groups["probe"]),
+            message: event.message.clone(),
+            at: Timestamp::read(event.time()),
+        })
+    }
+
+    /// Returns whether the event belongs to the container that ended this way, and not to an
+    /// earlier one.
+    pub fn ended(&self, end: &StateDetails) -> bool {
+        let began = end.started_at.as_deref().and_then(Timestamp::read);
+        self.at.zip(began).is_none_or(|(at, began)| at >= began)
+    }
+}
+
+/// Returns the complete newest warning about this pod or volume claim, such as a volume that cannot
+/// be mounted or a Secret that does not exist. Warnings about restarts are skipped, because the
+/// state of the pod shows them. So are those from before `since`, a time in RFC 3339.
+pub fn newest_warning(events: &[Event], object: &Metadata, since: &str) -> Option<String> {
+    let warnings = events.iter().filter(|event| {
+        let about = &event.involved_object;
+        let is_about_object =
+            about.name == object.name && about.uid.as_ref().is_none_or(|uid| *uid == object.uid);
+        let is_retry = event.reason == "BackOff"
+            || matches!(event.message.as_str(), "Error: ErrImagePull" | "Error: ImagePullBackOff");
+        is_about_object && event.r#type == "Warning" && !is_retry && event.time() >= since
+    });
+
+    // A failed probe is usually a consequence, so any other warning is preferred.
+    warnings
+        .max_by_key(|event| (event.reason != "Unhealthy", event.time()))
+        .map(Event::one_line_message)
+}

@@ -1,0 +1,78 @@
+//! The rules for brokers that refuse a password of the profile.
+
+use super::cluster::is_empty_broker;
+use crate::diagnosis::catalog::Name;
+use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::error::code::ErrorCode;
+use crate::text::mqctl;
+use crate::text::printable::one_line;
+
+/// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
+/// Cause: a broker reads the password only at its first boot, and stores it on its volume. The
+/// password in the profile or in the Secret was changed later.
+/// Source: RabbitMQ documentation, Access Control, "Default Virtual Host and User".
+pub(super) fn password(snapshot: &Snapshot) -> Option<Finding> {
+    let pods = names(&snapshot.brokers_where(|broker| refuses_password(snapshot, broker)));
+    if pods.is_empty() {
+        return None;
+    }
+
+    if snapshot.profile.unmanaged().is_some() {
+        return first_password(snapshot);
+    }
+
+    let log_line = snapshot.running().find_map(|broker| {
+        let user = &Name::WrongPassword.pattern().captures(&broker.untrusted_logs[0])?["user"];
+        Some(format!("log of {}: user {user} was refused", broker.name()))
+    });
+    let finding = Finding::error(ErrorCode::CredPvc, "the brokers refuse the profile's password")
+        .evidence(format!("refused by {}", pods.join(", ")))
+        .evidence_lines(log_line)
+        .subjects(pods)
+        .fix(&snapshot.password_fix)
+        .risk("none; never delete the volumes to change the password");
+    Some(finding)
+}
+
+/// Symptom: an application gets `ACCESS_REFUSED` with the password in its Secret.
+/// Cause: the Secret has changed, or the brokers have an older password again after a restore.
+/// Source: RabbitMQ documentation, Access Control, "Troubleshooting Authentication".
+pub(super) fn application_passwords(snapshot: &Snapshot) -> Vec<Finding> {
+    let finding = |(user, secret): (&String, &String)| {
+        Finding::error(ErrorCode::LoginRefused, format!("`{}` cannot log in", one_line(user)))
+            .evidence(format!("the brokers refuse the password in Secret {}", one_line(secret)))
+            .fix(mqctl!["upgrade", snapshot.profile.name])
+            .risk("clients that use another password for this user are locked out")
+    };
+    snapshot.refused_users.iter().map(finding).collect()
+}
+
+/// Clients of another installation may have users of their own, and the first one may be deleted.
+fn first_password(snapshot: &Snapshot) -> Option<Finding> {
+    let user = &snapshot.profile.credentials.username;
+    let broker = snapshot.running().find(|broker| {
+        let users = broker.probe.answer.as_ref().and_then(|answer| answer.users.as_ref());
+        users.is_some_and(|users| users.iter().any(|known| known.name == *user))
+    })?;
+
+    let title = format!("`{}` has another password than the pods are given", one_line(user));
+    let change = mqctl!["ctl", snapshot.profile.name, "--broker", broker.name(), "--"].args([
+        "change_password",
+        "--",
+        user,
+    ]);
+    let finding = Finding::warning(ErrorCode::CredPvc, title)
+        .evidence("a broker reads that password only at its first boot")
+        .fix(with_remark(change, "asks for the password; or else correct the Secret"))
+        .risk("clients that use the present password are locked out");
+    // RabbitMQ's default password is one that people should change.
+    (user != "guest").then_some(finding)
+}
+
+fn refuses_password(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    let is_refused = broker.probe.answer.as_ref().is_some_and(|answer| answer.login == Some(false));
+    // A broker that lost its users refuses every login.
+    let has_users = !broker.evidence.runs_without_metadata() && !is_empty_broker(snapshot, broker);
+    broker.runs() && is_refused && has_users
+}

@@ -1,0 +1,213 @@
+//! The rules for queues that fill up.
+
+use super::{blame, consumers};
+use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::snapshot::Snapshot;
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::queues::QueueName;
+use crate::rabbitmq::traffic::{Flow, QueueTraffic};
+use crate::system::units::{approximate, format_number, format_rate, named, whole};
+use crate::text::text;
+use crate::ui::output::format_age;
+
+/// So many messages are a problem. In a queue that grows without a consumer, a tenth of them are.
+const MANY: u64 = 1000;
+const MANY_DEAD_LETTERS: u64 = 100;
+/// Seconds. A backlog that the consumers could clear in this time is only a burst.
+const BURST: f64 = 30.0;
+/// Milliseconds. A longer time to live is the last resort of a work queue, and no delay for a retry.
+const LONGEST_DELAY: u64 = 3_600_000;
+/// Bytes for the properties and the index entry of a message. This is an estimate.
+const DISK_OVERHEAD: u64 = 250;
+/// Bytes. Source: RabbitMQ documentation, Quorum Queues, "Resource Use".
+const QUORUM_MEMORY: u64 = 32;
+
+/// Symptom: work is not done, and at last an alarm blocks all publishers.
+/// Cause: the consumers do not run, or have not subscribed again after a reconnect.
+/// Source: RabbitMQ documentation, Consumers.
+pub(crate) fn no_consumer(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
+    let messages = unconsumed(snapshot, queue, MANY)?;
+    if !dead_letter_sources(snapshot, queue).is_empty() {
+        return None;
+    }
+
+    let title = format!("{} has {} messages and no consumer", queue.id, format_number(messages));
+    let show = queue.id.command("show", &snapshot.profile.name, &[]);
+    let finding = Finding::warning(ErrorCode::NoConsumer, title)
+        .evidence(outlook(snapshot, queue))
+        .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)))
+        .fix(text!["start its consumers, then look: ", show]);
+    Some(finding)
+}
+
+/// Symptom: a dead-letter queue fills the volume.
+/// Cause: consumers reject messages, or these expire, and no one looks at them.
+/// Source: RabbitMQ documentation, Dead Letter Exchanges.
+pub(crate) fn dead_letters(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
+    let messages = unconsumed(snapshot, queue, MANY_DEAD_LETTERS)?;
+    let sources = dead_letter_sources(snapshot, queue);
+    if sources.is_empty() {
+        return None;
+    }
+
+    let names: Vec<String> = sources.iter().map(|source| source.id.to_string()).collect();
+    let rejects = |flow: &Flow| flow.delivered.total > flow.acknowledged.total + flow.held;
+    let rejecting = sources.iter().flat_map(|source| source.clients(rejects)).collect();
+
+    let name = &snapshot.profile.name;
+    let send_back = queue.id.command("move", name, &["--to-origin"]);
+    let title = format!("{} has {} dead letters", queue.id, format_number(messages));
+    let finding = Finding::warning(ErrorCode::DeadLetters, title)
+        .evidence(format!("dead letters can reach it from {}", named(&names)))
+        .evidence(outlook(snapshot, queue))
+        .evidence_lines(blame(snapshot, "rejected by", rejecting))
+        .fix(with_remark(
+            queue.id.command("peek", name, &[]),
+            text!["shows why; when that is cured: ", send_back],
+        ));
+    Some(finding)
+}
+
+/// Symptom: messages wait longer and longer.
+/// Cause: the consumers are slower than the publishers.
+/// Source: RabbitMQ documentation, Consumers, "Consumer Capacity".
+pub(crate) fn slow_consumers(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<Finding> {
+    let messages = queue.messages();
+    let is_behind = messages >= MANY && approximate(messages) > BURST * queue.outgoing();
+    let grows = queue.growth() > queue.incoming() / 10.0;
+    if !is_behind || !grows || !has_consumer(queue) {
+        return None;
+    }
+    // That rule names the cause.
+    if consumers::unacknowledged(snapshot, queue).is_some() {
+        return None;
+    }
+
+    let title = format!(
+        "{} has {} messages, and its consumers fall behind",
+        queue.id,
+        format_number(messages)
+    );
+    let [incoming, outgoing] = [queue.incoming(), queue.outgoing()].map(format_rate);
+    let show = queue.id.command("show", &snapshot.profile.name, &[]);
+    let finding = Finding::warning(ErrorCode::Backlog, title)
+        .evidence(format!("in {incoming}/s, out {outgoing}/s"))
+        .evidence(outlook(snapshot, queue))
+        .evidence_lines(blame(snapshot, "consumed by", queue.clients(Flow::is_consumer)))
+        .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)))
+        .fix(text!["add consumers or raise their prefetch, then look: ", show]);
+    Some(finding)
+}
+
+pub(super) fn has_consumer(queue: &QueueTraffic) -> bool {
+    queue.counts.is_some_and(|counts| counts.consumers > 0)
+        || queue.flows.iter().any(Flow::is_consumer)
+}
+
+/// The messages of a queue without a consumer, if they are too many.
+fn unconsumed(snapshot: &Snapshot, queue: &QueueTraffic, many: u64) -> Option<u64> {
+    let limit = if queue.growth() > 0.0 { many / 10 } else { many };
+    let messages = queue.messages();
+    (messages >= limit && !has_consumer(queue) && !is_delay(snapshot, queue)).then_some(messages)
+}
+
+/// The usual way to retry later: messages wait without a consumer until they expire, and then go on
+/// to a queue that is in use.
+fn is_delay(snapshot: &Snapshot, queue: &QueueTraffic) -> bool {
+    if queue.text("dead-letter-exchange").is_none() || has_consumer(queue) {
+        return false;
+    }
+
+    // The sample leaves out the queues that have no messages, no consumers and no settings.
+    let mut targets = queue.dead_letter_targets.iter().flatten().filter_map(|name| {
+        let id = QueueName { name: name.clone(), ..queue.id.clone() };
+        snapshot.applications.traffic.queues.get(&id)
+    });
+    if let Some(ttl) = queue.number("message-ttl") {
+        let goes_on = queue.dead_letter_targets.is_none() || targets.any(is_in_use);
+        return ttl <= LONGEST_DELAY && goes_on;
+    }
+
+    // Each message may have its own time to live. A consumer that puts its work off shows that.
+    let publishers = queue.clients(Flow::is_publisher);
+    targets.flat_map(|target| target.clients(Flow::is_consumer)).any(|it| publishers.contains(&it))
+}
+
+/// False for a queue in which dead letters only pile up.
+fn is_in_use(queue: &QueueTraffic) -> bool {
+    has_consumer(queue)
+        || queue.flows.iter().any(Flow::is_publisher)
+        || queue.text("dead-letter-exchange").is_some()
+}
+
+/// The queues whose dead letters can reach this one.
+fn dead_letter_sources<'a>(snapshot: &'a Snapshot, queue: &QueueTraffic) -> Vec<&'a QueueTraffic> {
+    // A work queue may get its retries that way.
+    if !queue.clients(Flow::is_publisher).is_empty() {
+        return Vec::new();
+    }
+
+    let reaches_queue = |source: &QueueTraffic| {
+        let Some(target) = source.text("dead-letter-exchange") else { return false };
+        let mut bindings = queue.bindings.iter().filter(|(exchange, _)| exchange == target);
+        bindings.any(|(_, bound)| match source.text("dead-letter-routing-key") {
+            Some(key) => key == bound || bound.is_empty() || bound.contains(['#', '*']),
+            // Every queue is bound to the default exchange.
+            None => !target.is_empty(),
+        })
+    };
+
+    let others = snapshot.applications.traffic.queues.values();
+    others
+        .filter(|other| other.id.vhost == queue.id.vhost && other.id != queue.id)
+        .filter(|other| reaches_queue(other) && !is_delay(snapshot, other))
+        .collect()
+}
+
+/// Says how fast the queue grows, and when that ends in an alarm.
+pub(super) fn outlook(snapshot: &Snapshot, queue: &QueueTraffic) -> String {
+    if queue.growth() <= 0.0 {
+        return "it does not grow at the moment".to_owned();
+    }
+
+    let growth = format!("it grows by {} a second", format_rate(queue.growth()));
+    match next_alarm(snapshot, queue) {
+        Some((seconds, alarm)) => format!(
+            "{growth}; the {alarm} alarm will block all publishers in about {}",
+            format_age(seconds)
+        ),
+        None => growth,
+    }
+}
+
+/// The seconds until this queue alone causes an alarm on its broker, and the resource.
+fn next_alarm(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<(u64, &'static str)> {
+    if ["max-length", "max-length-bytes", "message-ttl"]
+        .iter()
+        .any(|key| queue.number(key).is_some())
+    {
+        return None;
+    }
+    let broker = snapshot.running().find(|broker| broker.name() == queue.broker)?;
+    let status = broker.probe.answer.as_ref()?;
+
+    // Newer classic queues keep at most 2048 messages in memory, however long they are.
+    let size = queue.size;
+    let disk_each = size.bytes.checked_div(size.messages)? + DISK_OVERHEAD;
+    let memory_each = match queue.kind.as_str() {
+        "quorum" => QUORUM_MEMORY,
+        _ if size.messages_in_memory > 4096 => size.memory / size.messages,
+        _ => 0,
+    };
+
+    let resources = [
+        ("disk", status.disk_free.zip(status.disk_limit), disk_each),
+        ("memory", status.watermark.zip(status.memory), memory_each),
+    ];
+    let alarms = resources.into_iter().filter_map(|(resource, levels, each)| {
+        let (upper, lower) = levels?;
+        let room = upper.checked_sub(lower)?.checked_div(each)?;
+        Some((whole(approximate(room) / queue.growth()), resource))
+    });
+    alarms.min()
+}

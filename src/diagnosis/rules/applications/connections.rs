@@ -1,0 +1,161 @@
+//! The rules for how clients connect. Each examines the clients of one application and user.
+
+use std::cmp::Reverse;
+
+use super::{first_few, in_window};
+use crate::commands::clients::close;
+use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::snapshot::Snapshot;
+use crate::error::code::ErrorCode;
+use crate::live::applications::Source;
+use crate::rabbitmq::traffic::{ClientId, Counter};
+use crate::system::units::{count, format_number};
+use crate::text::{Text, mqctl, text};
+
+/// The pools of client libraries hold up to some dozen idle connections or channels.
+const LEAKED_CONNECTIONS: usize = 100;
+const LEAKED_CHANNELS: usize = 200;
+/// During the sample. A health check opens a connection now and then too.
+const SHORT_CONNECTIONS: usize = 10;
+const SHORT_CHANNELS: usize = 100;
+/// Fewer refusals are a person's typing mistakes.
+const REFUSED_LOGINS: usize = 3;
+
+pub(crate) fn of_applications(
+    snapshot: &Snapshot,
+    rule: fn(&Snapshot, &[&ClientId]) -> Option<Finding>,
+) -> Vec<Finding> {
+    let applications = &snapshot.applications;
+    let mut groups = Vec::from_iter(applications.group(applications.traffic.clients.keys()));
+    groups.sort_by_key(|(_, group)| Reverse(applications.pods(group).len()));
+
+    let findings =
+        groups.iter().filter_map(|((name, _), group)| Some(rule(snapshot, group)?.about(name)));
+    first_few(findings.collect())
+}
+
+/// Symptom: the memory of the brokers grows, until they refuse connections or raise an alarm.
+/// Cause: an application opens connections or channels, and does not close them.
+/// Source: RabbitMQ documentation, Connections and Channels, "Leaks".
+pub(crate) fn leak(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding> {
+    let applications = &snapshot.applications;
+    let traffic = &applications.traffic;
+
+    // Many sound clients can share an address that is no pod's.
+    let factor = match applications.addresses.source(&clients[0].address) {
+        Source::Plugin => return None,
+        Source::Pod { .. } => 1,
+        _ => 2,
+    };
+    let mut leaking = clients.to_vec();
+    leaking.retain(|id| {
+        let client = &traffic.clients[*id];
+        client.idle_connections >= factor * LEAKED_CONNECTIONS
+            || client.idle_channels >= factor * LEAKED_CHANNELS + client.connections
+    });
+    let application = applications.addresses.application(&leaking.first()?.address);
+
+    let title = format!(
+        "{application} keeps {} and {} open",
+        count(traffic.sum(&leaking, |client| client.connections), "connection"),
+        count(traffic.sum(&leaking, |client| client.channels), "channel")
+    );
+    let idle = format!(
+        "no consumer and no message {} on {} and {}",
+        in_window(snapshot),
+        count(traffic.sum(&leaking, |client| client.idle_connections), "connection"),
+        count(traffic.sum(&leaking, |client| client.idle_channels), "channel")
+    );
+    let close = close::command(&snapshot.profile.name, &applications.addresses, &leaking);
+    let finding = Finding::warning(ErrorCode::Leak, title)
+        .evidence(format!("opened by {}", applications.describe_group(&leaking)))
+        .evidence(idle)
+        .fix(with_remark(close, "for now; the application must close what it opens"))
+        .risk("its working connections are closed too");
+    Some(finding)
+}
+
+/// Symptom: the brokers use much CPU time for few messages, and their logs grow fast.
+/// Cause: an application opens a connection or a channel for each message.
+/// Source: RabbitMQ documentation, Connections and Channels, "High Churn".
+pub(crate) fn churn(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding> {
+    let applications = &snapshot.applications;
+    let connections = applications.traffic.sum(clients, |client| client.short_connections);
+    let channels = applications.traffic.sum(clients, |client| client.short_channels);
+
+    let (number, noun) = if connections >= SHORT_CONNECTIONS + clients.len() {
+        (connections, "connection")
+    } else if channels >= SHORT_CHANNELS {
+        (channels, "channel")
+    } else {
+        return None;
+    };
+
+    let application = applications.addresses.application(&clients[0].address);
+    let title =
+        format!("{application} opens and closes {} {}", count(number, noun), in_window(snapshot));
+    let finding = Finding::warning(ErrorCode::Churn, title)
+        .evidence(format!("opened by {}", applications.describe_group(clients)))
+        .fix(then_list(snapshot, &format!("let the application keep its {noun} open")));
+    Some(finding)
+}
+
+/// Symptom: the same as for `churn`, but at times.
+/// Cause: a job opens a connection for each message, and does not run during the sample.
+/// Source: RabbitMQ documentation, Connections, "High Connection Churn".
+pub(crate) fn earlier_churn(snapshot: &Snapshot) -> Option<Finding> {
+    let traffic = &snapshot.applications.traffic;
+    let open: usize = traffic.clients.values().map(|client| client.connections).sum();
+    let closed = traffic.count(Counter::OpenedConnections).total.saturating_sub(open as u64);
+    let seconds =
+        snapshot.running().filter_map(|broker| broker.probe.answer.as_ref()?.uptime).max()?;
+    if closed < seconds.max(1000) || !of_applications(snapshot, churn).is_empty() {
+        return None;
+    }
+
+    let title =
+        format!("{} connections have ended since the brokers started", format_number(closed));
+    let finding = Finding::information(ErrorCode::Churn, title)
+        .evidence("that is more than one a second, but no application stands out at the moment")
+        .fix(with_remark(mqctl!["logs", snapshot.profile.name], "shows their addresses"));
+    Some(finding)
+}
+
+/// Symptom: an application gets `ACCESS_REFUSED`.
+/// Cause: it has an old password, or its user does not exist.
+/// Source: RabbitMQ documentation, Access Control, "Troubleshooting Authentication".
+pub(crate) fn refused_logins(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding> {
+    let applications = &snapshot.applications;
+    let traffic = &applications.traffic;
+    let of_all = traffic.count(Counter::RefusedLogins);
+    let goes_on = of_all.recent > 0 && of_all.total >= REFUSED_LOGINS as u64;
+
+    // A pod that is connected has got the right password by now, or keeps an old connection.
+    let mut refused = clients.to_vec();
+    refused.retain(|id| {
+        let client = &traffic.clients[*id];
+        let is_cured = client.connections > 0 && applications.addresses.pod(&id.address).is_some();
+        client.refused_logins > 0 && (goes_on || !is_cured)
+    });
+    let application = applications.addresses.application(&refused.first()?.address);
+
+    // The lines that mqctl reads of a busy log may span only seconds.
+    let attempts = traffic.sum(&refused, |client| client.refused_logins);
+    if attempts < REFUSED_LOGINS && !goes_on {
+        return None;
+    }
+
+    let finding = Finding::warning(ErrorCode::LoginRefused, format!("{application} cannot log in"))
+        .evidence(format!("tried by {}", applications.describe_group(&refused)))
+        .evidence(format!(
+            "{} lately; {} of all clients since the brokers started",
+            count(attempts, "refused login"),
+            format_number(of_all.total)
+        ))
+        .fix(then_list(snapshot, "correct the user name or the password in the application"));
+    Some(finding)
+}
+
+fn then_list(snapshot: &Snapshot, cure: &str) -> Text {
+    text![cure, ", then look: ", mqctl!["clients", "list", snapshot.profile.name]]
+}

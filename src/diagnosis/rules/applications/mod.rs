@@ -1,0 +1,60 @@
+//! The rules for what applications do. Their findings are never errors, because the brokers work.
+
+use std::cmp::Reverse;
+
+use crate::diagnosis::causes::Finding;
+use crate::diagnosis::snapshot::Snapshot;
+use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
+
+pub(super) mod backlog;
+pub(super) mod connections;
+pub(super) mod consumers;
+pub(super) mod delays;
+pub(super) mod links;
+pub(super) mod losses;
+pub(super) mod usage;
+
+/// A rule reports this many findings, and a finding names this many applications.
+const MOST: usize = 5;
+
+/// The queues that the rules examine, the largest first. A stream keeps its messages by design.
+fn queues(snapshot: &Snapshot) -> Vec<&QueueTraffic> {
+    let mut queues: Vec<_> = snapshot.applications.traffic.queues.values().collect();
+    queues.retain(|queue| !queue.is_stream() && !snapshot.profile.doctor.ignores_queue(&queue.id));
+    queues.sort_by_key(|queue| Reverse(queue.messages()));
+    queues
+}
+
+pub(super) fn of_queues(
+    snapshot: &Snapshot,
+    rule: fn(&Snapshot, &QueueTraffic) -> Option<Finding>,
+) -> Vec<Finding> {
+    let queues = queues(snapshot).into_iter();
+    first_few(
+        queues.filter_map(|queue| Some(rule(snapshot, queue)?.about(&queue.id.name))).collect(),
+    )
+}
+
+/// One application can cause the same problem in thousands of queues.
+fn first_few(mut findings: Vec<Finding>) -> Vec<Finding> {
+    if findings.len() > MOST {
+        let others = findings.drain(MOST..).count();
+        findings[MOST - 1].evidence.push(format!("{others} more of this kind are not shown"));
+    }
+    findings
+}
+
+/// Returns lines such as "published by pod shop/checkout-5c8-x2k of Deployment shop/checkout".
+pub(super) fn blame(snapshot: &Snapshot, role: &str, clients: Vec<&ClientId>) -> Vec<String> {
+    let mut applications = snapshot.applications.describe(clients);
+    if applications.len() > MOST {
+        let others = applications.drain(MOST..).count();
+        applications.push(format!("{others} more"));
+    }
+    applications.iter().map(|application| format!("{role} {application}")).collect()
+}
+
+/// Such as `in 4 s`.
+fn in_window(snapshot: &Snapshot) -> String {
+    format!("in {} s", snapshot.applications.traffic.window.as_secs())
+}

@@ -1,0 +1,89 @@
+//! What fills the memory or the disk of a broker in an alarm.
+
+use std::cmp::Reverse;
+
+use super::blame;
+use crate::commands::clients::close;
+use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
+use crate::rabbitmq::traffic::{Flow, QueueTraffic};
+use crate::system::units::count;
+use crate::ui::output::format_bytes;
+
+/// A queue or a client is named if it has this part of what the broker uses: a tenth.
+const NOTABLE_PART: u64 = 10;
+
+/// Adds the largest uses to the finding of an alarm. `resource` is `memory` or `disk`.
+pub(crate) fn explain(
+    mut finding: Finding,
+    snapshot: &Snapshot,
+    broker: &BrokerSnapshot,
+    resource: &str,
+) -> Finding {
+    let sample = broker.probe.traffic.as_ref().and_then(|sample| sample.as_ref().ok());
+    let Some(kinds) = sample.and_then(|sample| sample.usage.get(resource)) else { return finding };
+    let notable = (kinds.values().sum::<u64>() / NOTABLE_PART).max(1 << 20);
+
+    let mut largest: Vec<_> = kinds.iter().filter(|(_, bytes)| **bytes >= notable).collect();
+    largest.sort_by_key(|(_, bytes)| Reverse(**bytes));
+    let uses: Vec<String> = largest
+        .iter()
+        .map(|(kind, bytes)| format!("{} {}", plain_name(kind), format_bytes(**bytes)))
+        .collect();
+    if uses.is_empty() {
+        return finding.evidence("RabbitMQ's own data takes next to nothing");
+    }
+    finding = finding.evidence(format!("largest uses: {}", uses.join(", ")));
+
+    // A quorum queue or a stream may have a member here, wherever its leader is.
+    let size = |queue: &QueueTraffic| {
+        if resource == "disk" { queue.size.bytes } else { queue.size.memory }
+    };
+    let mut queues: Vec<_> = snapshot.applications.traffic.queues.values().collect();
+    queues.retain(|queue| queue.kind != "classic" || queue.broker == broker.name());
+    queues.sort_by_key(|queue| Reverse(size(queue)));
+    for queue in queues.into_iter().take(3).filter(|queue| size(queue) >= notable) {
+        let messages = count(queue.messages(), "message");
+        finding = finding
+            .evidence(format!("{} takes {} with {messages}", queue.id, format_bytes(size(queue))))
+            .evidence_lines(blame(snapshot, "published by", queue.clients(Flow::is_publisher)));
+    }
+
+    if resource == "disk" { finding } else { add_transaction(finding, snapshot, notable) }
+}
+
+/// The alarm blocks the commit, so such a transaction never ends by itself.
+fn add_transaction(finding: Finding, snapshot: &Snapshot, notable: u64) -> Finding {
+    let applications = &snapshot.applications;
+    let largest = applications.traffic.clients.iter().max_by_key(|(_, it)| it.uncommitted_bytes);
+    let Some((id, client)) = largest.filter(|(_, client)| client.uncommitted_bytes >= notable)
+    else {
+        return finding;
+    };
+
+    let size = format_bytes(client.uncommitted_bytes);
+    let messages = count(client.uncommitted, "message");
+    let close = close::command(&snapshot.profile.name, &applications.addresses, &[id]);
+    finding
+        .evidence(format!("an open transaction takes {size} with {messages}"))
+        .evidence_lines(blame(snapshot, "opened by", vec![id]))
+        .fix(with_remark(close, "ends the transaction"))
+        .risk("its messages are discarded; the publisher sees that they were not committed")
+}
+
+/// `kind` is a key of `rabbit_vm:memory`, or a folder in the broker's data.
+fn plain_name(kind: &str) -> &str {
+    match kind {
+        "binary" => "message bodies and buffers",
+        "connection_readers" | "connection_writers" | "connection_other" => "connections",
+        "connection_channels" => "channels",
+        "queue_procs" | "msg_stores" => "classic queues",
+        "quorum_queue_procs" | "quorum_ets" | "quorum" => "quorum queues",
+        "stream" => "streams",
+        "mgmt_db" | "metrics" => "statistics",
+        "allocated_unused" => "freed memory",
+        "other_system" => "Erlang",
+        "other_proc" => "other processes",
+        other => other,
+    }
+}

@@ -1,0 +1,52 @@
+//! The rules for the certificate of the built-in chart. They read its Secret, so they also work if
+//! no broker runs.
+
+use crate::diagnosis::causes::Finding;
+use crate::diagnosis::snapshot::Snapshot;
+use crate::error::code::ErrorCode;
+use crate::text::mqctl;
+
+/// Symptom: new pods do not start, or brokers and CLI tools fail with `Erlang distribution failed`.
+/// Cause: the Secret is missing or incomplete, or the brokers refuse each other's certificate.
+/// Source: RabbitMQ documentation, "Securing Cluster (Inter-node) and CLI Tool Communication with
+/// TLS".
+pub(super) fn unusable(snapshot: &Snapshot) -> Option<Finding> {
+    let Snapshot { profile, cluster, .. } = snapshot;
+    let name = profile.tls_secret()?;
+    if !cluster.pod_spec()?.uses_secret(name) {
+        return None;
+    }
+
+    let (defect, fix) = match cluster.tls_secret(name) {
+        Some(secret) => (secret.defect(profile, snapshot.now)?, secret.renewal(profile)),
+        None if snapshot.failed_reads.iter().any(|failed| failed.read == "kubectl get") => {
+            return None;
+        }
+        None => ("does not exist".to_owned(), mqctl!["upgrade", profile.name].into()),
+    };
+    let finding = Finding::error(ErrorCode::Certificate, format!("Secret `{name}` {defect}"));
+    Some(finding.evidence("the pods mount this Secret").fix(fix).subjects([name]))
+}
+
+/// Symptom: clients fail with `certificate has expired`, `hostname mismatch` or `unable to get
+/// local issuer certificate`.
+/// Cause: the certificate was not renewed, is for other names, or lacks its intermediate
+/// certificates.
+/// Source: RabbitMQ documentation, "Troubleshooting TLS-enabled Connections".
+pub(super) fn refused_by_clients(snapshot: &Snapshot) -> Vec<Finding> {
+    let Snapshot { profile, cluster, .. } = snapshot;
+    let Some(secret) = profile.tls_secret().and_then(|name| cluster.tls_secret(name)) else {
+        return Vec::new();
+    };
+
+    let mut findings = Vec::new();
+    for problem in secret.problems(profile, snapshot.now) {
+        let finding = Finding::error(ErrorCode::Certificate, problem.message)
+            .warning_if(!problem.affects_all_clients)
+            .subjects([secret.name.as_str()])
+            .evidence(problem.evidence)
+            .fix(problem.fix);
+        findings.push(finding);
+    }
+    findings
+}

@@ -1,0 +1,66 @@
+//! Rules for pods whose deletion does not end, and for volumes that Kubernetes will delete.
+
+use crate::diagnosis::causes::Finding;
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
+use crate::error::code::ErrorCode;
+use crate::live::state::PodState;
+
+/// Seconds after the end of its grace period from which a pod counts as stuck. The kubelet and the
+/// API server need some time to delete a pod.
+const LATE: i64 = 60;
+
+/// Symptom: a pod stays `Terminating`, and no other pod replaces it.
+/// Cause: its node is gone, or the controller of one of its finalizers is.
+/// Source: Kubernetes documentation, Pod Lifecycle, "Forced Pod termination"; Finalizers.
+pub(super) fn stuck_pod(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let metadata = &broker.pod.object.metadata;
+    // The time includes the grace period.
+    let overdue = snapshot.age(metadata.deletion_timestamp.as_ref()?)?;
+    if overdue <= LATE || broker.pod.state == PodState::NodeLost {
+        return None;
+    }
+
+    let pod = broker.name();
+    let finding = Finding::error(ErrorCode::Terminating, format!("Kubernetes cannot delete {pod}"))
+        .evidence(format!("its grace period ended {} ago", duration(overdue)));
+
+    Some(if metadata.finalizers.is_empty() {
+        let node = broker.pod.node.as_deref().unwrap_or("NODE");
+        let risk = "force the deletion only if the node is off; otherwise two pods may write to \
+                    the same volume";
+        finding
+            .evidence(format!("node: {node}"))
+            .fix(snapshot.kubectl(&["get", "node", node]))
+            .risk(risk)
+    } else {
+        finding
+            .evidence(format!("finalizers: {}", metadata.finalizers.join(", ")))
+            .fix(snapshot.kubectl(&["get", "pod", pod, "--output", "yaml"]))
+            .risk("if you remove a finalizer, its controller cannot finish its cleanup")
+    })
+}
+
+/// Symptom: none yet.
+/// Cause: a volume claim was deleted while a pod uses it. Kubernetes waits until the pod ends, and
+/// then deletes the volume.
+/// Source: Kubernetes documentation, Persistent Volumes, "Storage Object in Use Protection".
+pub(super) fn deleted_claim(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    const RETAIN: &str = r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#;
+
+    let claim = broker.claim.as_ref()?;
+    let deleted = claim.metadata.deletion_timestamp.as_ref()?;
+    let volume = &claim.spec.volume_name;
+    if volume.is_empty() || !broker.pod.exists() || snapshot.cluster.namespace_deletion.is_some() {
+        return None;
+    }
+
+    let name = &claim.metadata.name;
+    let pod = broker.name();
+    let title = format!("Kubernetes deletes {name} and its volume when {pod} stops");
+    let finding = Finding::error(ErrorCode::Terminating, title)
+        .subjects([name])
+        .evidence(format!("the claim was deleted at {deleted}, and still waits for its pod"))
+        .fix(snapshot.kubectl(&["patch", "persistentvolume", volume, "--patch", RETAIN]))
+        .risk(format!("until then, a restart of {pod} loses all data on this volume"));
+    Some(finding)
+}

@@ -1,0 +1,109 @@
+//! The rule for a force boot that is still enabled, by a file on a broker's volume or by a setting
+//! of its pod.
+
+use crate::chart;
+use crate::diagnosis::catalog::Name;
+use crate::diagnosis::causes::Finding;
+use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::error::code::ErrorCode;
+use crate::kube::objects::container::Container;
+use crate::operations::recovery::start_first::FORCE_BOOT_MARKER;
+use crate::rabbitmq::log::stamp::Stamp;
+use crate::text::mqctl;
+
+/// Symptom: after a full shutdown, each broker loads its own copy of the metadata.
+/// Cause: a force boot is still enabled. This can be a file on the volume, a value of the chart, or
+/// the command of an interrupted `mqctl force-boot`. The value sets a variable of the image
+/// (bitnami) or adds a command before the server (stable).
+/// Source: RabbitMQ documentation, rabbitmqctl, `force_boot`; bitnami/charts issue 16081.
+pub(super) fn enabled(snapshot: &Snapshot) -> Vec<Finding> {
+    let by_file = snapshot.brokers.iter().filter_map(|broker| by_file(snapshot, broker));
+    by_file.chain(by_setting(snapshot)).collect()
+}
+
+fn by_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let reading = reading_with_file(broker)?;
+    let path = format!("{}/{}/force_load", snapshot.names.data_dir, reading.node);
+
+    let fix = if snapshot.interrupted_recovery().is_some() {
+        mqctl!["recover", snapshot.profile.name]
+    } else {
+        snapshot.target.exec(broker.name(), &["rm", &path])
+    };
+    Some(still_enabled(&[broker]).evidence(path).fix(fix))
+}
+
+fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
+    // A chart of no known family may run `force_boot` in its command only under a condition.
+    let is_conditional = snapshot.profile.chart_family() == chart::CUSTOM;
+    let is_in_template = |broker: &BrokerSnapshot| {
+        snapshot
+            .template_container()
+            .is_some_and(|container| forces_boot(container, broker.name(), is_conditional))
+    };
+    let brokers = snapshot.brokers_where(|broker| {
+        let is_forced = is_in_template(broker)
+            || forces_boot(&broker.container, broker.name(), is_conditional)
+            || is_forced_by_script(&broker.log);
+        is_forced && reading_with_file(broker).is_none()
+    });
+
+    let place =
+        if is_in_template(brokers.first()?) { "the StatefulSet" } else { "the pod or the image" };
+    let finding = still_enabled(&brokers).evidence(format!("the setting in {place}"));
+
+    Some(match snapshot.interrupted_recovery() {
+        Some(recovery) => finding
+            .evidence(format!("the recovery {} was interrupted", recovery.strategy.word()))
+            .fix(mqctl!["recover", snapshot.profile.name]),
+        None => finding.fix(snapshot.then_upgrade("remove the force boot from the values")),
+    })
+}
+
+/// Returns the reading of a broker whose volume has the file that forces the next boot.
+fn reading_with_file(broker: &BrokerSnapshot) -> Option<&BrokerReading> {
+    broker.evidence.reading.as_ref().filter(|reading| reading.force_load)
+}
+
+/// The start script of an image or a chart prints these words, so their line has no stamp of the
+/// broker.
+fn is_forced_by_script(log: &str) -> bool {
+    log.lines().any(|line| {
+        Name::ForcedBoot.pattern().is_match(line) && Stamp::find(line.as_bytes()).is_none()
+    })
+}
+
+/// Returns whether the container forces a boot. If it has the variable, the variable decides,
+/// because the command of the image or the chart reads it.
+fn forces_boot(container: &Container, pod: &str, is_conditional: bool) -> bool {
+    let command = container.command();
+    let is_ours = command.contains(FORCE_BOOT_MARKER);
+    if is_ours && command.contains(&format!("= {pod} ]")) {
+        return true;
+    }
+
+    match container.variable("RABBITMQ_FORCE_BOOT") {
+        Some(value) => matches!(value, "yes" | "true"),
+        None => !is_ours && !is_conditional && command.contains("rabbitmqctl force_boot"),
+    }
+}
+
+fn still_enabled(brokers: &[&BrokerSnapshot]) -> Finding {
+    let pods = names(brokers);
+    let enabled = format!("a force boot is still enabled for {}", pods.join(", "));
+    let has_khepri =
+        brokers.iter().all(|broker| broker.evidence.store() == Some(MetadataStore::Khepri));
+
+    let finding = if has_khepri {
+        let title = format!("{enabled}, but has no effect on Khepri");
+        Finding::information(ErrorCode::ForcebootOn, title)
+    } else {
+        let title =
+            format!("{enabled}: the next start ignores newer metadata of the other brokers");
+        Finding::warning(ErrorCode::ForcebootOn, title)
+    };
+    finding
+        .subjects(pods)
+        .risk("none; if it stays enabled, newer queues, users and settings can be lost")
+}

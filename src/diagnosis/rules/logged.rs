@@ -1,0 +1,175 @@
+//! Findings from the known messages in the logs of running brokers, and in the events of nodes.
+
+use super::applications::blame;
+use crate::diagnosis::catalog::{self, Match, Name, Origin};
+use crate::diagnosis::causes::{Finding, Layer};
+use crate::diagnosis::evidence::last_run;
+use crate::diagnosis::remedy;
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration, names};
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::log::events;
+use crate::rabbitmq::log::trusted::{self, Complaint};
+use crate::rabbitmq::traffic::ClientId;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::count;
+
+/// Seconds for which a message counts. A problem that still exists is logged again.
+const RECENT: i64 = 600;
+/// Seconds for which the losses of a start are reported.
+const DAY: i64 = 86400;
+/// The maximum number of characters that are quoted of a message.
+const LONGEST_QUOTE: usize = 300;
+
+struct Occurrence<'a> {
+    broker: &'a BrokerSnapshot,
+    user: Option<String>,
+    address: Option<String>,
+    found: Match,
+}
+
+/// Adds a finding for each recent message. A message about a state, such as a virtual host that is
+/// down, only becomes evidence of the finding for that state: the log does not say when it ends.
+pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
+    let mut groups: Vec<Vec<Occurrence<'_>>> = Vec::new();
+    for occurrence in snapshot.running().flat_map(|broker| occurrences(snapshot, broker)) {
+        let message = occurrence.found.message;
+        match groups.iter_mut().find(|group| std::ptr::eq(group[0].found.message, message)) {
+            Some(group) => group.push(occurrence),
+            None => groups.push(vec![occurrence]),
+        }
+    }
+
+    let of_rules = findings.len();
+    for group in &groups {
+        let Occurrence { broker, found, .. } = &group[0];
+        let code = found.message.code;
+        let confirmed = findings[..of_rules].iter_mut().find(|(_, finding)| {
+            finding.code == code
+                || (finding.code, code) == (ErrorCode::LoginRefused, ErrorCode::CredPvc)
+        });
+
+        match (found.message.origin, confirmed) {
+            (Origin::State, Some((_, finding))) => {
+                finding.evidence.push(format!("log of {}: {}", broker.name(), found.cause()));
+            }
+            (Origin::State, None) | (_, Some(_)) => {}
+            (Origin::Client, None) => findings.push((Layer::Access, finding(snapshot, group))),
+            (_, None) => findings.push((Layer::Broker, finding(snapshot, group))),
+        }
+    }
+
+    findings.extend(node_events(snapshot).into_iter().map(|finding| (Layer::Scheduling, finding)));
+}
+
+fn occurrences<'a>(snapshot: &Snapshot, broker: &'a BrokerSnapshot) -> Vec<Occurrence<'a>> {
+    let log = &broker.untrusted_logs[0];
+    let losses: &[Origin] = match (broker.runs_for(snapshot) < DAY, snapshot.brokers.len()) {
+        (true, 1) => &[Origin::Loss, Origin::LossOfCopy],
+        (true, _) => &[Origin::Loss],
+        (false, _) => &[],
+    };
+
+    let mut occurrences = Vec::new();
+    for Complaint { stamp, is_refusal, user, address, text } in trusted::complaints(log) {
+        let origins = match (is_refusal, is_recent(&stamp, snapshot.now)) {
+            (true, true) => vec![Origin::Client],
+            (true, false) => Vec::new(),
+            (false, true) => [losses, &[Origin::Broker]].concat(),
+            (false, false) => losses.to_vec(),
+        };
+        if let Some(found) = catalog::find_at_start(&origins, &text) {
+            occurrences.push(Occurrence { broker, user, address, found });
+        }
+    }
+
+    // The reason of a crash is in the middle of its report. It is only quoted, and decides nothing.
+    for error in events::errors(log) {
+        let found = catalog::find(&[Origin::State], &[error]);
+        occurrences.extend(found.map(|found| Occurrence {
+            broker,
+            user: None,
+            address: None,
+            found,
+        }));
+    }
+    occurrences
+}
+
+fn is_recent(stamp: &str, now: Timestamp) -> bool {
+    last_run::time(stamp).is_some_and(|time| now.0 - time.0 < RECENT)
+}
+
+/// The recent refusals in the log of one broker, each with the address of its client.
+pub(crate) fn refusals(log: &str, now: Timestamp) -> impl Iterator<Item = (String, String)> {
+    let complaints = trusted::complaints(log).into_iter();
+    complaints
+        .filter(move |complaint| is_recent(&complaint.stamp, now))
+        .filter_map(|complaint| Some((complaint.address?, complaint.text)))
+}
+
+/// One entry for each recent login with a wrong user name or password.
+pub(crate) fn refused_logins(log: &str, now: Timestamp) -> impl Iterator<Item = ClientId> {
+    refusals(log, now).filter_map(|(address, reason)| {
+        let captures = Name::WrongPassword.pattern().captures(&reason)?;
+        let is_of_broker = reason.starts_with(&captures[0]);
+        is_of_broker.then(|| ClientId { address, user: captures["user"].to_owned() })
+    })
+}
+
+fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
+    let Occurrence { broker, user, found, .. } = &group[group.len() - 1];
+    let message = found.message;
+
+    let mut pods: Vec<&str> = group.iter().map(|occurrence| occurrence.broker.name()).collect();
+    pods.dedup();
+    let mut frequency = count(group.len(), "time");
+    if message.code != ErrorCode::DataLost {
+        frequency += &format!(" in the last {} minutes", RECENT / 60);
+    }
+    if let Some(user) = user {
+        frequency += &format!(", last by the user `{user}`");
+    }
+    let quote: String = found.line.chars().take(LONGEST_QUOTE).collect();
+
+    let mut clients = Vec::new();
+    for Occurrence { address, user, .. } in group {
+        let user = user.clone().unwrap_or_default();
+        clients.extend(address.clone().map(|address| ClientId { address, user }));
+    }
+
+    let new = if message.minor { Finding::information } else { Finding::warning };
+    new(message.code, found.cause())
+        .subjects(pods)
+        .evidence(format!("log of {}: {quote}", broker.name()))
+        .evidence(frequency)
+        .evidence_lines(blame(snapshot, "client:", clients.iter().collect()))
+        .fix(remedy::fix(found, snapshot, broker))
+        .risk(&message.risk)
+}
+
+/// One finding for each known message in the recent events of a broker's node.
+fn node_events(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = Vec::new();
+    for event in snapshot.cluster.events.iter().filter(|event| event.is_about_node()) {
+        let node = &event.involved_object.name;
+        let brokers = snapshot.brokers_where(|broker| broker.pod.node.as_ref() == Some(node));
+        let (Some(broker), Some(age)) = (brokers.first(), snapshot.age(event.time())) else {
+            continue;
+        };
+        let Some(found) = catalog::find(&[Origin::Node], &[event.one_line_message()]) else {
+            continue;
+        };
+
+        let pods = names(&brokers);
+        let title = format!("node {node} of {} {}", pods.join(", "), found.cause());
+        if age < RECENT && findings.iter().all(|known| known.title != title) {
+            let finding = Finding::warning(found.message.code, title)
+                .subjects(pods)
+                .evidence(format!("Kubernetes, {} ago: {}", duration(age), found.line))
+                .fix(remedy::fix(&found, snapshot, broker))
+                .risk(&found.message.risk);
+            findings.push(finding);
+        }
+    }
+    findings
+}

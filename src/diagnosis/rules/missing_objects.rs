@@ -1,0 +1,72 @@
+//! The rule for pods that refer to objects which don't exist.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::error::code::ErrorCode;
+use crate::live::state::PodState;
+use crate::system::pattern::pattern;
+use crate::text::{mqctl, text};
+
+/// How the API server, the scheduler and the kubelet say that an object or a key is missing.
+static MISSING: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(
+        "\" not found|\" is being deleted|couldn't find key|references non-existent|\
+         no PriorityClass with name",
+    )
+});
+
+/// Symptom: a pod is not created, stays `Pending`, or waits with `CreateContainerConfigError`.
+/// Cause: it refers to an object or a key that doesn't exist, and that no upgrade would create.
+/// Source: Kubernetes documentation, Secrets, "Optional Secrets"; Pod Priority and Preemption.
+pub(super) fn referenced(snapshot: &Snapshot) -> Option<Finding> {
+    let first = snapshot.missing_references.first()?;
+    let pods = names(&waiting_brokers(snapshot));
+
+    let correct = match &snapshot.profile.discovered {
+        Some(discovered) => text!["correct the reference in ", discovered.source()],
+        None => text![
+            "correct the reference in the profile, then: ",
+            mqctl!["upgrade", snapshot.profile.name]
+        ],
+    };
+    let fix = match first.creation(&snapshot.target) {
+        Some(create) => with_remark(create, text!["or ", correct]),
+        None => text!["provide the object, or ", correct],
+    };
+
+    let title = format!("{} cannot start: {first}", pods.join(", "));
+    let finding = Finding::error(ErrorCode::MissingObject, title)
+        .subjects(pods)
+        .evidence_lines(snapshot.missing_references[1..].iter().map(|it| format!("also: {it}")))
+        .evidence_lines(snapshot.brokers.iter().find_map(complaint))
+        .fix(fix)
+        .risk("none; leave the running pods alone, because their successors couldn't start either");
+    Some(finding)
+}
+
+/// The brokers for which Kubernetes reports a missing object.
+pub(crate) fn waiting_brokers(snapshot: &Snapshot) -> Vec<&BrokerSnapshot> {
+    snapshot.brokers_where(|broker| complaint(broker).is_some())
+}
+
+/// Whether this rule reports why the broker doesn't start.
+pub(super) fn explains(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    !snapshot.missing_references.is_empty() && complaint(broker).is_some()
+}
+
+fn complaint(broker: &BrokerSnapshot) -> Option<String> {
+    let (PodState::Rejected(state)
+    | PodState::Unschedulable(state)
+    | PodState::Creating(state)
+    | PodState::Unstartable(state)) = &broker.pod.state
+    else {
+        return None;
+    };
+
+    let message = [state].into_iter().chain(&broker.warning).find(|it| MISSING.is_match(it))?;
+    Some(format!("Kubernetes: {message}"))
+}

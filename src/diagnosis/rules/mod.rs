@@ -1,0 +1,187 @@
+//! The rules of `mqctl doctor`. Each is a pure function from the snapshot to its findings.
+
+use super::causes::{Finding, Layer};
+use super::snapshot::{BrokerSnapshot, Snapshot};
+use super::without_profile;
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
+use Rule::{Application, Broker, Forecast, Queue, Release, Several};
+use applications::{backlog, connections, consumers, delays, links, losses};
+
+mod access;
+mod alarms;
+mod applications;
+mod backup;
+mod blank_volume;
+mod boot;
+mod broker;
+mod certificate;
+mod cluster;
+mod cookie;
+mod deletion;
+mod deprecated;
+mod disk;
+mod dns;
+mod force_boot;
+mod helm;
+mod image;
+mod lint;
+pub(crate) mod logged;
+pub(crate) mod missing_objects;
+mod not_ready;
+mod operator;
+mod queues;
+mod rejected;
+mod release;
+mod replaced;
+mod scheduling;
+mod serving;
+
+/// A rule, by what it examines.
+pub enum Rule {
+    /// Examines one broker. The finding is about its pod, unless the rule names other subjects.
+    Broker(fn(&Snapshot, &BrokerSnapshot) -> Option<Finding>),
+    /// Examines the whole release.
+    Release(fn(&Snapshot) -> Option<Finding>),
+    /// Examines the whole release, and may find several problems.
+    Several(fn(&Snapshot) -> Vec<Finding>),
+    /// Examines one queue that the profile does not exempt.
+    Queue(fn(&Snapshot, &QueueTraffic) -> Option<Finding>),
+    /// Examines the clients that have the same workload and user.
+    Application(fn(&Snapshot, &[&ClientId]) -> Option<Finding>),
+    /// Predicts problems with these codes from the objects of a running release. Each lint rule
+    /// names its source.
+    Forecast(&'static [ErrorCode]),
+}
+
+/// Every rule with its layer.
+pub const RULES: &[(Layer, Rule)] = &[
+    (Layer::Helm, Release(helm::pending)),
+    (Layer::Helm, Release(helm::record_api)),
+    (Layer::Helm, Release(helm::other_chart)),
+    (Layer::Helm, Release(helm::other_owner)),
+    (Layer::Helm, Release(helm::locked)),
+    (Layer::Release, Release(release::unusable_journal)),
+    (Layer::Release, Release(release::unfinished)),
+    (Layer::Release, Release(release::interrupted_recovery)),
+    (Layer::Release, Release(operator::not_reconciled)),
+    (Layer::Release, Release(release::not_installed)),
+    (Layer::Release, Release(release::namespace)),
+    (Layer::Release, Release(release::scaled_down)),
+    (Layer::Release, Release(release::even_number)),
+    (Layer::Release, Release(release::old_template)),
+    (Layer::Release, Release(release::pod_management_policy)),
+    (Layer::Admission, Release(missing_objects::referenced)),
+    (Layer::Admission, Release(scheduling::admission)),
+    (Layer::Scheduling, Broker(scheduling::volume_pending)),
+    (Layer::Scheduling, Broker(scheduling::volume_on_lost_node)),
+    (Layer::Scheduling, Release(scheduling::unschedulable)),
+    (Layer::Scheduling, Release(scheduling::ephemeral)),
+    (Layer::Image, Several(image::pull_failed)),
+    (Layer::Image, Release(image::withdrawn)),
+    (Layer::Start, Release(certificate::unusable)),
+    (Layer::Start, Release(blank_volume::members)),
+    (Layer::Start, Release(cookie::mismatch)),
+    (Layer::Start, Broker(cookie::unusable_file)),
+    (Layer::Start, Release(cookie::file_changed)),
+    (Layer::Start, Release(dns::no_headless_service)),
+    (Layer::Start, Release(dns::wrong_domain)),
+    (Layer::Start, Release(dns::unresolved_peers)),
+    (Layer::Start, Broker(rejected::upgrade_lock)),
+    (Layer::Start, Broker(deprecated::denied_at_start)),
+    (Layer::Start, Broker(rejected::feature_flag)),
+    (Layer::Boot, Broker(disk::full)),
+    (Layer::Boot, Broker(serving::frozen)),
+    (Layer::Boot, Broker(dns::unresolved_host)),
+    (Layer::Boot, Broker(boot::inconsistent)),
+    (Layer::Boot, Broker(cluster::empty_broker)),
+    (Layer::Boot, Release(boot::mnesia)),
+    (Layer::Boot, Release(boot::khepri_leader)),
+    (Layer::Boot, Several(force_boot::enabled)),
+    (Layer::Boot, Broker(not_ready::killed_by_probe)),
+    (
+        Layer::Boot,
+        Forecast(&[
+            ErrorCode::BootMnesia,
+            ErrorCode::KhepriLeader,
+            ErrorCode::Dns,
+            ErrorCode::ProbeKill,
+        ]),
+    ),
+    (Layer::Cluster, Release(cluster::metadata_lost)),
+    (Layer::Cluster, Release(cluster::split)),
+    (Layer::Cluster, Release(blank_volume::unguarded)),
+    (Layer::Broker, Several(alarms::raised)),
+    (Layer::Broker, Several(broker::memory)),
+    (Layer::Broker, Several(queues::queues)),
+    (Layer::Broker, Broker(replaced::volume)),
+    (Layer::Broker, Release(replaced::all_volumes)),
+    (Layer::Broker, Forecast(&[ErrorCode::Mem])),
+    (Layer::Access, Release(access::password)),
+    (Layer::Access, Several(access::application_passwords)),
+    (Layer::Access, Release(serving::closed_vhosts)),
+    (Layer::Access, Broker(serving::failing_readiness)),
+    (Layer::Access, Several(deprecated::denied_to_clients)),
+    (Layer::Access, Several(certificate::refused_by_clients)),
+    (Layer::Access, Forecast(&[ErrorCode::DistOpen])),
+    (Layer::Applications, Queue(consumers::unacknowledged)),
+    (Layer::Applications, Queue(consumers::redelivery)),
+    (Layer::Applications, Several(links::stopped)),
+    (Layer::Applications, Queue(backlog::no_consumer)),
+    (Layer::Applications, Queue(backlog::slow_consumers)),
+    (Layer::Applications, Queue(backlog::dead_letters)),
+    (Layer::Applications, Queue(delays::at_most_once)),
+    (Layer::Applications, Queue(losses::length_limit)),
+    (Layer::Applications, Release(losses::delivery_limit)),
+    (Layer::Applications, Several(losses::unroutable)),
+    (Layer::Applications, Several(losses::without_culprit)),
+    (Layer::Applications, Application(connections::leak)),
+    (Layer::Applications, Application(connections::churn)),
+    (Layer::Applications, Release(connections::earlier_churn)),
+    (Layer::Applications, Application(connections::refused_logins)),
+    (Layer::Deletion, Broker(deletion::stuck_pod)),
+    (Layer::Deletion, Broker(deletion::deleted_claim)),
+    (Layer::Deletion, Release(operator::owned_claims)),
+    (Layer::Deletion, Release(release::unfinished_wait)),
+    (Layer::Deletion, Release(backup::missing)),
+    (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention, ErrorCode::NodeName])),
+];
+
+/// Returns the findings of all rules, then those for brokers whose problem no rule explains.
+pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
+    let mut findings = serving::problems(snapshot);
+    for (layer, rule) in RULES {
+        findings.extend(rule.apply(snapshot).into_iter().map(|finding| (*layer, finding)));
+    }
+
+    let unexplained = not_ready::unexplained(snapshot, &findings);
+    for finding in unexplained {
+        // The peers of a broker with a damaged file wait for it, so the file is the cause.
+        let layer = if finding.code == ErrorCode::DamagedData { Layer::Start } else { Layer::Boot };
+        findings.push((layer, finding));
+    }
+
+    logged::add(snapshot, &mut findings);
+    backup::offer_restore(snapshot, &mut findings);
+    for (_, finding) in &mut findings {
+        without_profile::adapt(finding, snapshot);
+    }
+    findings
+}
+
+impl Rule {
+    fn apply(&self, snapshot: &Snapshot) -> Vec<Finding> {
+        match self {
+            Broker(rule) => snapshot
+                .brokers
+                .iter()
+                .filter_map(|broker| Some(rule(snapshot, broker)?.about(broker.name())))
+                .collect(),
+            Release(rule) => rule(snapshot).into_iter().collect(),
+            Several(rule) => rule(snapshot),
+            Queue(rule) => applications::of_queues(snapshot, *rule),
+            Application(rule) => connections::of_applications(snapshot, *rule),
+            Forecast(codes) => lint::forecasts(snapshot, codes),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Rules for releases that the RabbitMQ Cluster Operator runs.
+
+use crate::diagnosis::causes::Finding;
+use crate::diagnosis::snapshot::Snapshot;
+use crate::error::code::ErrorCode;
+use crate::kube::objects::rabbitmq_cluster::PAUSE_LABEL;
+use crate::live::state::operator::show_pods;
+use crate::text::mqctl;
+
+/// Symptom: the StatefulSet is missing or does not change, or the RabbitmqCluster does not go away.
+/// Cause: the operator is paused, does not run, or refuses the change, as it does with fewer
+/// replicas.
+/// Source: rabbitmq/cluster-operator 2.20.0, `internal/controller`.
+pub(super) fn not_reconciled(snapshot: &Snapshot) -> Option<Finding> {
+    let state = &snapshot.cluster;
+    let cluster = state.rabbitmq_cluster.as_ref()?;
+    let name = &snapshot.profile.name;
+
+    if let Some(time) = &cluster.metadata.deletion_timestamp {
+        let title = "the deletion of the RabbitmqCluster waits for the operator";
+        let finding = Finding::error(ErrorCode::Operator, title)
+            .evidence(format!("it was deleted at {time}"))
+            .fix(show_pods(&snapshot.target));
+        return Some(finding);
+    }
+
+    let finding = if cluster.is_paused() {
+        if state.needs_paused_operator() {
+            return None;
+        }
+        Finding::error(ErrorCode::Operator, "the operator is paused")
+            .evidence(format!("label {PAUSE_LABEL}=true"))
+            .fix(mqctl![
+                if snapshot.profile.discovered.is_some() { "start" } else { "upgrade" },
+                name
+            ])
+    } else if let Some(message) = cluster.failure() {
+        Finding::error(ErrorCode::Operator, "the operator cannot apply the RabbitmqCluster")
+            .evidence(message)
+            .fix(mqctl!["plan", name])
+    } else if !state.is_reconciled() {
+        Finding::error(ErrorCode::Operator, "the operator has not applied the RabbitmqCluster")
+            .evidence("the StatefulSet is missing, or has other replicas or values")
+            .fix(show_pods(&snapshot.target))
+    } else {
+        return None;
+    };
+    Some(finding.warning_if(state.stateful_set.is_some()))
+}
+
+/// Symptom: none yet.
+/// Cause: the operator makes the RabbitmqCluster the owner of each new volume claim.
+/// Source: rabbitmq/cluster-operator 2.20.0, `internal/resource/statefulset.go`.
+pub(super) fn owned_claims(snapshot: &Snapshot) -> Option<Finding> {
+    let claims = snapshot.cluster.owned_claims();
+    if claims.is_empty() || snapshot.profile.unmanaged().is_some() {
+        return None;
+    }
+
+    let title = "deleting the RabbitmqCluster would delete volumes";
+    let finding = Finding::warning(ErrorCode::Retention, title)
+        .evidence(format!("it owns {}", claims.join(", ")))
+        .fix(mqctl!["upgrade", snapshot.profile.name]);
+    Some(finding)
+}

@@ -1,0 +1,147 @@
+//! Rules for queues and virtual hosts that do not run, and for queues that lack members.
+
+use std::collections::BTreeSet;
+
+use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::health::queue_faults::{self, Cause, QueueFault, queues_have};
+use crate::diagnosis::snapshot::{Snapshot, USUAL_START};
+use crate::error::code::ErrorCode;
+use crate::rabbitmq::pod_of;
+use crate::rabbitmq::queues::{ClusterQueues, QueueType};
+use crate::text::mqctl;
+
+/// Symptom: clients fail with `timed out consuming from quorum queue`, `process is stopped by
+/// supervisor` or `vhost is down`, although pods and logs may look fine.
+/// Cause: half of the members of a quorum queue or a stream do not run (QQ-LEADERLESS), or a
+/// classic queue or its virtual host does not run (STOPPED-Q). A queue that runs with fewer members
+/// survives fewer failures (QQ-MEMBERS). While a broker is starting, this is normal and ends by
+/// itself.
+/// Source: RabbitMQ documentation, Quorum Queues, "Leader Election"; Classic Queues; seen with
+/// 3.10.8, 4.0.5 and 4.3.6.
+pub(super) fn queues(snapshot: &Snapshot) -> Vec<Finding> {
+    let answers = snapshot.running().filter_map(|broker| broker.probe.queues.as_ref());
+    let Some(cluster) = ClusterQueues::mildest(answers) else { return Vec::new() };
+
+    let faults = queue_faults::find(cluster, &snapshot.cluster.expected_pods(&snapshot.names));
+    let (running, down): (Vec<&QueueFault<'_>>, Vec<_>) =
+        faults.iter().partition(|fault| fault.runs());
+    let (classic, replicated): (Vec<_>, Vec<_>) =
+        down.into_iter().partition(|fault| fault.queue.kind == QueueType::Classic);
+
+    // A virtual host that fails at the boot does not start its quorum queues either.
+    let findings = [
+        stopped_vhosts(snapshot, cluster),
+        leaderless(snapshot, &replicated),
+        stopped_classic_queues(snapshot, &classic),
+        missing_members(snapshot, running),
+    ];
+    findings.into_iter().flatten().collect()
+}
+
+fn leaderless(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Option<Finding> {
+    if faults.is_empty() {
+        return None;
+    }
+
+    let title = format!("{} no leader", queues_have(faults));
+    let finding = error_unless_changing(snapshot, ErrorCode::QqLeaderless, title)
+        .risk("none; but deleting such a queue loses its messages");
+    Some(with_faults(snapshot, finding, faults))
+}
+
+fn stopped_vhosts(snapshot: &Snapshot, cluster: &ClusterQueues) -> Option<Finding> {
+    let vhosts: BTreeSet<&str> =
+        cluster.stopped_vhosts.iter().map(|stopped| stopped.vhost.as_str()).collect();
+    let title = match vhosts.len() {
+        0 => return None,
+        1 => "1 virtual host refuses clients".to_owned(),
+        count => format!("{count} virtual hosts refuse clients"),
+    };
+
+    let finding = error_unless_changing(snapshot, ErrorCode::StoppedQ, title)
+        .subjects(vhosts)
+        .evidence_lines(queue_faults::describe_vhosts(cluster))
+        .fix(mqctl!["recover", snapshot.profile.name]);
+    Some(finding)
+}
+
+fn stopped_classic_queues(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Option<Finding> {
+    let members = faults.iter().flat_map(|fault| &fault.queue.members);
+    let pods: BTreeSet<String> = members.map(|member| pod_of(member)).collect();
+    let of_pods = pods.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+    let title = match faults.len() {
+        0 => return None,
+        1 => format!("1 classic queue of {of_pods} is unavailable"),
+        count => format!("{count} classic queues of {of_pods} are unavailable"),
+    };
+    let finding = error_unless_changing(snapshot, ErrorCode::StoppedQ, title);
+    let finding = with_faults(snapshot, finding, faults);
+
+    // Only the evidence of all brokers shows which broker started with an empty volume, as a
+    // separate cluster.
+    let blank = snapshot
+        .evidence
+        .pods_where(|broker| pods.contains(&broker.pod) && broker.is_blank())
+        .join(", ");
+    Some(if blank.is_empty() {
+        finding.risk("deleting such a queue, or the volume of its broker, loses its messages")
+    } else {
+        finding
+            .evidence(format!("empty volume: {blank}"))
+            .fix(mqctl!["recover", snapshot.profile.name])
+            .risk(format!("none; the messages in the classic queues of {blank} are already lost"))
+    })
+}
+
+/// Other rules report a broker that is down. Members that may still start by themselves are
+/// information only.
+fn missing_members(snapshot: &Snapshot, mut faults: Vec<&QueueFault<'_>>) -> Option<Finding> {
+    faults.retain(|fault| fault.is_too_small() || !fault.has(Cause::BrokerDown));
+    if faults.is_empty() {
+        return None;
+    }
+
+    let has_just_started = |pod: &str| {
+        snapshot.is_changing()
+            || snapshot
+                .running()
+                .any(|broker| broker.name() == pod && broker.runs_for(snapshot) < USUAL_START)
+    };
+    let title = queue_faults::describe_missing_copies(&faults);
+    let finding = if faults.iter().any(|fault| fault.lacks_copies(has_just_started)) {
+        let are_all_too_small =
+            !faults.iter().any(|fault| fault.lacks_member() && !fault.has(Cause::BrokerDown));
+        Finding::error(ErrorCode::QqMembers, title).warning_if(are_all_too_small)
+    } else {
+        Finding::information(ErrorCode::QqMembers, title)
+    };
+
+    let risk = "none; until then, the failure of one more broker may stop them";
+    Some(with_faults(snapshot, finding, &faults).risk(risk))
+}
+
+fn error_unless_changing(snapshot: &Snapshot, code: ErrorCode, title: String) -> Finding {
+    if snapshot.is_changing() {
+        Finding::information(code, title)
+    } else {
+        Finding::error(code, title)
+    }
+}
+
+/// Adds the queues, their causes and the fix.
+fn with_faults(snapshot: &Snapshot, finding: Finding, faults: &[&QueueFault<'_>]) -> Finding {
+    let name = &snapshot.profile.name;
+    let fix = if faults.iter().any(|fault| fault.has(Cause::BrokerDown)) {
+        with_remark(mqctl!["status", name], "shows the brokers that must run again")
+    } else if faults.iter().any(|fault| fault.can_run()) {
+        mqctl!["recover", name].into()
+    } else {
+        let raise = "if the volume of a lost broker exists, raise `replicas` in the profile";
+        snapshot.then_upgrade(raise)
+    };
+
+    finding
+        .subjects(faults.iter().map(|fault| fault.queue.name.as_str()))
+        .evidence_lines(queue_faults::describe(faults.iter().copied()))
+        .fix(fix)
+}

@@ -1,0 +1,268 @@
+//! Rules for the release, its namespace and its StatefulSet.
+
+use crate::context::operation::OperationKind;
+use crate::diagnosis::causes::{Finding, pods_do, with_remark};
+use crate::diagnosis::lint::survived;
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::error::code::ErrorCode;
+use crate::live::state::{PodState, ScaledToZero, Unfinished};
+use crate::text::{Text, mqctl, text};
+
+/// Seconds without a new pod after which a rollout counts as stopped.
+const ROLLOUT_PAUSE: i64 = 600;
+
+/// Symptom: pods are held back or missing, or a force boot is still enabled.
+/// Cause: a recovery was killed before it had restored everything.
+/// Source: the journal.
+pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
+    let strategy = snapshot.cluster.recovery().or_else(|| held_back_without_recovery(snapshot))?;
+    let recover = mqctl!["recover", snapshot.profile.name];
+    if let Some(lease) = snapshot.active_lease() {
+        let title = format!("a recovery ({strategy}) is in progress: {lease}");
+        let fix = with_remark(recover, "if that process has ended");
+        return Some(Finding::information(ErrorCode::Recovery, title).fix(fix));
+    }
+
+    let title = format!("a recovery ({strategy}) was interrupted");
+    let evidence =
+        format!("the journal has its progress, and `{}` continues from there", mqctl!["recover"]);
+    let finding = Finding::error(ErrorCode::Recovery, title)
+        .warning_if(snapshot.all_brokers_run())
+        .evidence(evidence)
+        .fix(recover);
+    Some(finding)
+}
+
+/// Symptom: mqctl refuses every change.
+/// Cause: the journal was edited, or a newer mqctl has written it.
+/// Source: the journal itself.
+pub(super) fn unusable_journal(snapshot: &Snapshot) -> Option<Finding> {
+    let problem = snapshot.cluster.stored_journal.problem()?;
+    Some(problem.finding(&snapshot.target, &snapshot.names.journal, &snapshot.profile.name))
+}
+
+/// Symptom: brokers are stopped or have other secrets, and mqctl refuses most commands.
+/// Cause: an operation was interrupted.
+/// Source: the journal.
+pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
+    explaining_operation(snapshot)
+        .filter(|it| it.kind != OperationKind::Recover)
+        .map(|it| it.finding())
+}
+
+/// Symptom: the brokers may run, but the last steps of a command are missing.
+/// Cause: the command was interrupted, perhaps because it waited in vain. Any problem of the
+/// brokers must be solved first, so this rule is in the last layer.
+/// Source: the journal.
+pub(super) fn unfinished_wait(snapshot: &Snapshot) -> Option<Finding> {
+    let unfinished = snapshot.cluster.unfinished(&snapshot.profile)?;
+    unfinished.kind.waits_for_brokers().then(|| unfinished.finding())
+}
+
+/// The operation that is half done, if it explains why brokers or the StatefulSet are missing.
+fn explaining_operation(snapshot: &Snapshot) -> Option<Unfinished> {
+    snapshot.cluster.unfinished(&snapshot.profile).filter(|it| !it.kind.waits_for_brokers())
+}
+
+/// Detects pods that are held back although no recovery is noted. Deleting a release also deletes
+/// the note, but the ConfigMap that holds the pods back may stay.
+fn held_back_without_recovery(snapshot: &Snapshot) -> Option<String> {
+    let is_held_back = snapshot.cluster.pods.iter().any(|pod| pod.state == PodState::HeldBack);
+    (snapshot.cluster.pods_held_back && is_held_back).then(|| "pods held back".to_owned())
+}
+
+/// Symptom: no broker answers.
+/// Cause: the StatefulSet was scaled to zero, or it does not exist. The release was never installed
+/// or was deleted, or the StatefulSet was deleted without its pods and not recreated.
+/// Source: Kubernetes documentation, StatefulSet, "Deleting a StatefulSet".
+pub(super) fn not_installed(snapshot: &Snapshot) -> Option<Finding> {
+    let cluster = &snapshot.cluster;
+    if cluster.recovery().is_some() || explaining_operation(snapshot).is_some() {
+        return None;
+    }
+    if !snapshot.set.is_null() {
+        return stopped(snapshot);
+    }
+
+    // Other rules say why the operator has not created the StatefulSet, or why it has another name.
+    let awaits_operator =
+        cluster.rabbitmq_cluster.as_ref().is_some_and(|cluster| !cluster.is_paused());
+    if awaits_operator || cluster.foreign_chart(&snapshot.profile).is_some() {
+        return None;
+    }
+
+    let title = if cluster.pods.is_empty() {
+        "the release is not installed"
+    } else {
+        "the pods run without a StatefulSet"
+    };
+    let volumes: Vec<&str> =
+        cluster.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    let evidence = if volumes.is_empty() {
+        "no StatefulSet and no volumes".to_owned()
+    } else {
+        format!("no StatefulSet; existing volumes: {}", volumes.join(", "))
+    };
+
+    let install = mqctl!["install", snapshot.profile.name];
+    let fix = match &snapshot.correction {
+        Some(correction) => {
+            text![correction, Text::remark(text!["; for a new release: ", install])]
+        }
+        None => install.into(),
+    };
+
+    let finding = Finding::error(ErrorCode::NotInstalled, title)
+        .evidence(evidence)
+        .fix(fix)
+        .risk(risk_of_a_start(snapshot));
+    Some(finding)
+}
+
+/// Reports a cluster that `mqctl stop` or another program has stopped. That is not an error: the
+/// brokers start again from their volumes.
+fn stopped(snapshot: &Snapshot) -> Option<Finding> {
+    let scaled = ScaledToZero::read(&snapshot.set, snapshot.cluster.journal.stop.as_ref())?;
+
+    let title = "the cluster was stopped on purpose: it has zero replicas";
+    let finding = Finding::information(ErrorCode::ScaledToZero, title)
+        .evidence(scaled.to_string())
+        .fix(snapshot.cluster.start_command(&snapshot.profile));
+    Some(finding)
+}
+
+/// Returns the risk of an install, which starts all brokers together. The volumes show which broker
+/// stopped last, but only a recovery reads them.
+fn risk_of_a_start(snapshot: &Snapshot) -> String {
+    if snapshot.cluster.claims.len() < 2 {
+        return "none: existing volumes are used without changes".to_owned();
+    }
+
+    format!(
+        "none after `{}`; otherwise first find out which broker stopped last: {}",
+        mqctl!["delete"],
+        mqctl!["recover", snapshot.profile.name, "--evidence-only"]
+    )
+}
+
+/// Symptom: objects disappear, and no new ones can be created.
+/// Cause: the namespace is being deleted.
+/// Source: Kubernetes documentation, Namespaces.
+pub(super) fn namespace(snapshot: &Snapshot) -> Option<Finding> {
+    let reason = snapshot.cluster.namespace_deletion.as_ref()?;
+
+    let title = format!("namespace `{}` is being deleted", snapshot.profile.namespace);
+    let risk = "Kubernetes also deletes the volume claims; only volumes with the reclaim policy \
+                Retain stay";
+    let finding = Finding::error(ErrorCode::Namespace, title)
+        .fix(snapshot.kubectl(&["get", "persistentvolumes"]))
+        .risk(risk);
+    Some(if reason.is_empty() { finding } else { finding.evidence(reason) })
+}
+
+/// Symptom: brokers are missing, but no pod fails.
+/// Cause: the StatefulSet was scaled down, but not through the profile.
+/// Source: Kubernetes documentation, StatefulSet, "Deployment and Scaling Guarantees".
+pub(super) fn scaled_down(snapshot: &Snapshot) -> Option<Finding> {
+    let ordinals = snapshot.ordinals();
+    let replicas = ordinals.len();
+    let desired = snapshot.brokers.len();
+    // If the ordinals start later or a command is running, brokers are held back on purpose.
+    let is_on_purpose = ordinals.start > 0
+        || snapshot.active_lease().is_some()
+        || snapshot.interrupted_recovery().is_some()
+        || explaining_operation(snapshot).is_some();
+    if replicas == 0 || replicas >= desired || is_on_purpose {
+        return None;
+    }
+
+    let missing = snapshot.brokers_where(|broker| {
+        broker.pod.ordinal().is_some_and(|ordinal| !ordinals.contains(&ordinal))
+    });
+
+    // kubectl can bring members back, but it gives the queues no members on brokers that are new.
+    let members =
+        snapshot.running().filter_map(BrokerSnapshot::members).map(|members| members.len()).max();
+    let fix = if members.is_some_and(|members| members < desired) {
+        mqctl!["upgrade", snapshot.profile.name]
+    } else {
+        let set = &snapshot.names.stateful_set;
+        snapshot.kubectl(&["scale", "statefulset", set, "--replicas", &desired.to_string()])
+    };
+
+    let source =
+        if snapshot.profile.discovered.is_some() { "with a volume" } else { "in the profile" };
+    let title = format!("the StatefulSet was scaled to {replicas} of {desired} brokers");
+    let finding = Finding::error(ErrorCode::FewerNodes, title)
+        .subjects(names(&missing))
+        .evidence(format!("replicas: {replicas} in the StatefulSet, {desired} {source}"))
+        .fix(fix);
+    Some(finding)
+}
+
+/// Symptom: one broker restarts, and the other stops serving clients.
+/// Cause: half of an even number of brokers is not a majority.
+/// Source: RabbitMQ documentation, Clustering Guide, "Node Count and Quorum".
+pub(super) fn even_number(snapshot: &Snapshot) -> Option<Finding> {
+    let ordinals = snapshot.ordinals();
+    let replicas = ordinals.len();
+    // If the ordinals start later, a recovery holds the first brokers back to start the newest one
+    // first. If the profile requests more brokers, there is a finding about that.
+    if replicas == 0 || replicas % 2 == 1 || ordinals.start > 0 || snapshot.brokers.len() > replicas
+    {
+        return None;
+    }
+
+    let finding = Finding::warning(ErrorCode::TwoNodes, survived(replicas as u64))
+        .evidence(format!("StatefulSet: replicas {replicas}"))
+        .fix(snapshot.upgrade_with(Text::setting(format!("replicas: {}", replicas + 1))));
+    Some(finding)
+}
+
+/// Symptom: a value was changed, but the broker behaves as before.
+/// Cause: pods still run with the previous template, and no rollout is in progress that would
+/// replace them. Possible reasons are a partition, the update strategy `OnDelete`, or a rollout
+/// that stopped.
+/// Source: Kubernetes documentation, StatefulSet, "Update strategies".
+pub(super) fn old_template(snapshot: &Snapshot) -> Option<Finding> {
+    let revision = snapshot.cluster.stateful_set.as_ref()?.revision.as_ref()?;
+    let outdated = snapshot.brokers_where(|broker| {
+        broker.pod.revision.as_ref().is_some_and(|of_pod| of_pod != revision)
+    });
+    let is_settled = snapshot.brokers.iter().all(|broker| {
+        broker.pod.state == PodState::Ready && broker.runs_for(snapshot) > ROLLOUT_PAUSE
+    });
+    if outdated.is_empty() || !is_settled {
+        return None;
+    }
+
+    let pods = names(&outdated);
+    let title = format!("{} without the last change of the release", pods_do(&pods, "runs", "run"));
+    let finding = Finding::warning(ErrorCode::ConfNotRolled, title)
+        .evidence(format!("StatefulSet: revision {revision}; no pod was recreated for 10 minutes"))
+        .fix(snapshot.kubectl(&["delete", "pod", pods[0]]))
+        .risk("one broker restarts; delete the next pod only when all brokers are ready again")
+        .subjects(pods);
+    Some(finding)
+}
+
+/// Symptom: an upgrade is refused.
+/// Cause: a recovery recreated the StatefulSet with the pod management policy `Parallel`, but the
+/// profile still requests `OrderedReady`. This field is immutable.
+/// Source: Kubernetes documentation, StatefulSet, "Pod Management Policies".
+pub(super) fn pod_management_policy(snapshot: &Snapshot) -> Option<Finding> {
+    if snapshot.profile.discovered.is_some()
+        || snapshot.profile.is_parallel()
+        || !snapshot.is_parallel()
+    {
+        return None;
+    }
+
+    let title = "the StatefulSet has the podManagementPolicy Parallel, but the profile requests \
+                 OrderedReady";
+    let finding = Finding::warning(ErrorCode::Immutable, title)
+        .evidence("StatefulSet: podManagementPolicy Parallel")
+        .fix(with_remark(Text::setting(snapshot.profile.parallel_setting()), "in the profile"))
+        .risk("none: with Parallel, the brokers start by themselves after a full shutdown");
+    Some(finding)
+}

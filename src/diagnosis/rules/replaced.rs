@@ -1,0 +1,131 @@
+//! The rule for volumes that are newer than the cluster. The broker joins the cluster again by
+//! itself, but the data that only its earlier volume contained is lost.
+
+use crate::diagnosis::causes::Finding;
+use crate::diagnosis::evidence::last_run::LastRun;
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
+use crate::error::code::ErrorCode;
+use crate::helm::HelmRelease;
+use crate::system::timestamp::Timestamp;
+use crate::text::{mqctl, text};
+
+/// Seconds that may pass between the creation of two volumes in the same installation: each broker
+/// may wait until the one before it is ready.
+const MAX_CREATION_GAP: i64 = 3600;
+/// Seconds for which a replaced volume is reported.
+const REPORTED_FOR: i64 = 7 * 86400;
+/// Seconds by which the clocks of two nodes may differ.
+const CLOCK_SKEW: i64 = 30;
+
+/// Symptom: all brokers run, but classic queues are empty.
+/// Cause: a volume was deleted, and Kubernetes created a new one.
+pub(super) fn volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    const ADVICE: &str = "publish the messages again; for messages that must survive the loss of a \
+                          volume, use quorum queues";
+
+    let created = volume_creation(broker)?;
+    let oldest = snapshot.brokers.iter().filter_map(volume_creation).min()?;
+    let age = snapshot.now.0 - created.0;
+    if age >= REPORTED_FOR || created.0 - oldest.0 <= CLOCK_SKEW {
+        return None;
+    }
+
+    let pod = broker.name();
+    let finding = if let Some(proof) = proof_of_replacement(snapshot, broker, created) {
+        let title = format!(
+            "the volume was replaced: any messages in the classic queues of {pod} are lost"
+        );
+        Finding::warning(ErrorCode::VolumeReplaced, title).evidence(proof).fix(ADVICE)
+    } else if created.0 - oldest.0 <= MAX_CREATION_GAP || was_added(snapshot, created) {
+        return None;
+    } else {
+        let title = format!(
+            "{pod} has a newer volume than the others: either the broker is new in the cluster, or \
+             its volume was replaced and the messages in its classic queues are lost"
+        );
+        Finding::information(ErrorCode::VolumeReplaced, title)
+            .fix(format!("if the volume was replaced, {ADVICE}"))
+    };
+
+    let age = duration(age);
+    let oldest_age = duration(snapshot.now.0 - oldest.0);
+    Some(finding.evidence(format!("created {age} ago, the oldest volume {oldest_age} ago")))
+}
+
+/// Symptom: the brokers run, but have no queues, and only their first user.
+/// Cause: every volume was deleted, such as the one of a single broker. A StatefulSet creates its
+/// first claim at once, so none of them can be much newer than it.
+pub(super) fn all_volumes(snapshot: &Snapshot) -> Option<Finding> {
+    let set_age = snapshot.age(&snapshot.cluster.stateful_set.as_ref()?.created)?;
+    let oldest = snapshot.brokers.iter().filter_map(volume_creation).min()?;
+    let newest = snapshot.brokers.iter().filter_map(volume_creation).max()?;
+    let age = snapshot.now.0 - oldest.0;
+
+    // Volumes that were replaced one at a time have got the data of the others.
+    let is_one_event = newest.0 - oldest.0 <= CLOCK_SKEW;
+    if age >= REPORTED_FOR || set_age - age <= CLOCK_SKEW || !is_one_event {
+        return None;
+    }
+
+    let title =
+        "no volume is as old as the release: its earlier queues, users and messages are lost";
+    let import = mqctl!["definitions", "import", snapshot.profile.name, "--file", "BACKUP"];
+    let finding = Finding::warning(ErrorCode::VolumeReplaced, title)
+        .subjects(snapshot.brokers.iter().map(BrokerSnapshot::name))
+        .evidence(format!(
+            "the oldest volume was created {} ago, the StatefulSet {} ago",
+            duration(age),
+            duration(set_age)
+        ))
+        .fix(text!["unless you have restored a snapshot, restore the queues and users: ", import]);
+    Some(finding)
+}
+
+/// Returns the evidence that the volume is not the broker's first one.
+///
+/// Source: Kubernetes documentation, `StatefulSet`, "Deployment and Scaling Guarantees": volumes
+/// are created in the order of the pods' ordinals.
+fn proof_of_replacement(
+    snapshot: &Snapshot,
+    broker: &BrokerSnapshot,
+    created: Timestamp,
+) -> Option<String> {
+    let later_but_older = snapshot.brokers.iter().find(|other| {
+        other.pod.ordinal() > broker.pod.ordinal()
+            && volume_creation(other).is_some_and(|time| created.0 - time.0 > CLOCK_SKEW)
+    });
+    if let Some(other) = later_but_older {
+        let pod = other.name();
+        return Some(format!(
+            "it is newer than the volume of {pod}, although Kubernetes creates that one later"
+        ));
+    }
+
+    let peer =
+        snapshot.brokers.iter().find(|peer| was_peer_before(peer, broker.name(), created))?;
+    Some(format!("{} was in a cluster with it before", peer.name()))
+}
+
+/// Returns whether a revision of the release has added the broker.
+fn was_added(snapshot: &Snapshot, created: Timestamp) -> bool {
+    let revision = snapshot.cluster.release.get().and_then(HelmRelease::started_at);
+    revision.is_some_and(|began| {
+        let delay = created.0 - began.as_second();
+        (-CLOCK_SKEW..MAX_CREATION_GAP).contains(&delay)
+    })
+}
+
+/// Returns whether the log of `peer` names the broker as a member of its cluster before its volume
+/// was created. A broker whose volume is replaced stops just before that time, and a new broker
+/// comes up some time after it.
+fn was_peer_before(peer: &BrokerSnapshot, pod: &str, created: Timestamp) -> bool {
+    let Some(run) = LastRun::from_log(&peer.log) else { return false };
+    run.peer_events.iter().any(|event| {
+        let tolerance = if event.down { CLOCK_SKEW } else { -CLOCK_SKEW };
+        event.peer == pod && event.at < created.plus(tolerance)
+    })
+}
+
+fn volume_creation(broker: &BrokerSnapshot) -> Option<Timestamp> {
+    Timestamp::read(broker.claim.as_ref()?.data_since())
+}

@@ -1,0 +1,194 @@
+//! Rules for pods that Kubernetes does not create or schedule, and for their volumes.
+
+use std::slice;
+
+use super::missing_objects;
+use crate::chart::refusal;
+use crate::diagnosis::catalog::Origin;
+use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::remedy;
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
+use crate::diagnosis::strategy::{self, Strategy};
+use crate::error::code::ErrorCode;
+use crate::live::state::{PodState, VolumeNode};
+use crate::text::{mqctl, text};
+
+/// Seconds after which a pod should be scheduled. This takes only a few seconds, even if a volume
+/// must be created first.
+const SCHEDULING: i64 = 30;
+
+/// Symptom: the StatefulSet exists, but its pods do not.
+/// Cause: a quota or a policy rejects them. Only an event of the StatefulSet says so.
+/// Source: Kubernetes documentation, Resource Quotas; Pod Security Admission.
+pub(super) fn admission(snapshot: &Snapshot) -> Option<Finding> {
+    let rejected = snapshot.brokers_where(|broker| {
+        matches!(broker.pod.state, PodState::Rejected(_))
+            && !missing_objects::explains(snapshot, broker)
+    });
+    let first = rejected.first()?;
+    let message = first.pod.state.to_string();
+
+    let remedy = remedy::find(Origin::Admission, slice::from_ref(&message), snapshot, first);
+    let fix = if let Some(remedy) = remedy {
+        remedy.fix
+    } else if let Some(advice) = refusal::values_to_change(&message, snapshot.profile.keys()) {
+        snapshot.then_upgrade(advice)
+    } else {
+        "change the profile, or ask an administrator for a larger quota or an exception".into()
+    };
+
+    let pods = names(&rejected);
+    let title = format!("Kubernetes rejects {}", pods.join(", "));
+    Some(Finding::error(ErrorCode::Admission, title).subjects(pods).evidence(message).fix(fix))
+}
+
+/// Symptom: pods stay `Pending` with `unbound immediate PersistentVolumeClaims`.
+/// Cause: the claim has no StorageClass, or its StorageClass does not exist or has no provisioner.
+/// A StorageClass that waits for the first pod before it creates a volume is not the cause.
+/// Source: Kubernetes documentation, Persistent Volumes, "Binding".
+pub(super) fn volume_pending(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let claim = broker.claim.as_ref()?;
+    if !has_no_volume(snapshot, broker) {
+        return None;
+    }
+
+    let name = &claim.metadata.name;
+    let class = match claim.spec.storage_class_name.as_str() {
+        "" => "the default",
+        class => class,
+    };
+    let remedy = remedy::find(Origin::Claim, broker.claim_warning.as_slice(), snapshot, broker);
+    let fix = match remedy {
+        Some(remedy) => remedy.fix,
+        None => with_remark(
+            snapshot.kubectl(&["get", "storageclasses"]),
+            "then `storage: {class: …}` in the profile",
+        ),
+    };
+    let risk = if claim.spec.volume_name.is_empty() {
+        "none: the claim never had a volume"
+    } else {
+        "the claim had a volume: do not delete the claim"
+    };
+
+    let finding =
+        Finding::error(ErrorCode::PvcPending, format!("{} gets no volume", broker.name()))
+            .subjects([name])
+            .evidence(format!("{name}: {}, StorageClass {class}", claim.status.phase))
+            .evidence_lines(&broker.claim_warning)
+            .evidence_lines(scheduler_message(broker))
+            .fix(fix)
+            .risk(risk);
+    Some(finding)
+}
+
+/// Symptom: a pod stays `Pending` with a message about the node affinity of its volume.
+/// Cause: the volume is local to a node that is deleted, or does not answer.
+/// Source: Kubernetes documentation, Volumes, "local".
+pub(super) fn volume_on_lost_node(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    if !broker.pod.has_lost_its_node() {
+        return None;
+    }
+
+    let pod = broker.name();
+    let node = match &broker.pod.volume_node {
+        VolumeNode::Lost(node) => format!("node {node}"),
+        _ => "a node".to_owned(),
+    };
+    let finding = Finding::error(
+        ErrorCode::NodeLost,
+        format!("the volume of {pod} is on {node}, which is lost"),
+    )
+    .evidence_lines(scheduler_message(broker));
+
+    let name = &snapshot.profile.name;
+    Some(if strategy::evaluate(Strategy::Replace, &snapshot.evidence, Some(pod)).details.is_ok() {
+        let replace = mqctl!["recover", name, "--strategy", "replace", "--broker", pod];
+        finding
+            .fix(with_remark(replace, "if the node does not come back"))
+            .risk(format!("classic queues of {pod} are lost with their messages"))
+    } else {
+        finding
+            .fix(text!["bring the node back, then: ", mqctl!["doctor", name, "--wait"]])
+            .risk("too few brokers run to replace this one; do not delete its claim")
+    })
+}
+
+/// Symptom: pods stay `Pending`.
+/// Cause: no node fits because of its memory, CPU, taints or cordon, or because it cannot attach
+/// the volume.
+/// Source: Kubernetes documentation, Debug Pods, "My pod stays pending".
+pub(super) fn unschedulable(snapshot: &Snapshot) -> Option<Finding> {
+    let brokers = snapshot.brokers_where(|broker| {
+        scheduler_message(broker).is_some()
+            && should_be_scheduled(snapshot, broker)
+            && !has_no_volume(snapshot, broker)
+            && !broker.pod.has_lost_its_node()
+            && !missing_objects::explains(snapshot, broker)
+    });
+    let message = scheduler_message(brokers.first()?)?;
+    let pods = names(&brokers);
+
+    let remedy = brokers.iter().find_map(|broker| {
+        let messages = slice::from_ref(scheduler_message(broker)?);
+        remedy::find(Origin::Scheduler, messages, snapshot, broker)
+    });
+    let fix = match remedy {
+        Some(remedy) => remedy.fix,
+        None => snapshot.kubectl(&["describe", "pod", pods[0]]).into(),
+    };
+
+    let title = format!("no node can run {}", pods.join(", "));
+    let finding = Finding::error(ErrorCode::Unschedulable, title)
+        .subjects(pods)
+        .evidence(message)
+        .fix(fix)
+        .risk("none; the volumes and their data stay");
+    Some(finding)
+}
+
+/// Symptom: all data is gone after a restart.
+/// Cause: the data is in an `emptyDir`, which Kubernetes deletes with its pod.
+/// Source: Kubernetes documentation, Volumes, "emptyDir".
+pub(super) fn ephemeral(snapshot: &Snapshot) -> Option<Finding> {
+    let spec = snapshot.cluster.stateful_set_spec()?;
+    let mut mounts = snapshot.template_container().into_iter().flat_map(|it| &it.volume_mounts);
+    let has_own_volume = mounts.any(|mount| {
+        mount.contains(&snapshot.names.data_dir)
+            && spec.template.spec.volume(mount).is_some_and(|volume| !volume.is_temporary())
+    });
+    if spec.template.spec.containers.is_empty()
+        || !spec.volume_claim_templates.is_empty()
+        || has_own_volume
+    {
+        return None;
+    }
+
+    let title = "the brokers keep their data in their pods, and lose it with them";
+    let finding = Finding::warning(ErrorCode::Ephemeral, title)
+        .evidence("the StatefulSet has no volumeClaimTemplates")
+        .fix("export the definitions, then reinstall the release with `storage: {size: …}`")
+        .risk("a broker loses its messages whenever its pod is recreated");
+    Some(finding)
+}
+
+fn has_no_volume(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    let Some(claim) = &broker.claim else { return false };
+
+    let waits_for_claim = should_be_scheduled(snapshot, broker)
+        && scheduler_message(broker)
+            .is_some_and(|message| message.to_lowercase().contains("persistentvolumeclaim"));
+    claim.status.phase == "Lost" || (claim.status.phase == "Pending" && waits_for_claim)
+}
+
+/// Returns why the scheduler finds no node for the pod.
+fn scheduler_message(broker: &BrokerSnapshot) -> Option<&String> {
+    match &broker.pod.state {
+        PodState::Unschedulable(message) => Some(message),
+        _ => None,
+    }
+}
+
+fn should_be_scheduled(snapshot: &Snapshot, broker: &BrokerSnapshot) -> bool {
+    broker.pod_age(snapshot).is_none_or(|age| age > SCHEDULING)
+}

@@ -1,0 +1,506 @@
+//! The state of a release at one moment, which the rules examine.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use serde_json::Value;
+
+use super::causes::{Layer, with_remark};
+use super::evidence::probe_script::{ProbeResult, TRAFFIC};
+use super::evidence::read_brokers::{self, PartialReading, PodOutput};
+use super::evidence::saved_readings::SavedReadings;
+use super::evidence::{BrokerEvidence, Evidence};
+use super::finding::Finding;
+use super::health::{ExpectedHealth, Health};
+use super::probe_failure::{self, ProbeFailure};
+use super::rules::logged;
+use crate::chart::ResourceNames;
+use crate::chart::settings::{self, Setting};
+use crate::kube::lease::Lease;
+use crate::kube::objects::Event;
+use crate::kube::objects::container::Container;
+use crate::kube::objects::pod::StateDetails;
+use crate::kube::target::Target;
+use crate::live::applications::Applications;
+use crate::live::failed_read::FailedRead;
+use crate::live::journal::recovery::RecoveryInProgress;
+use crate::live::observe::events;
+use crate::live::references::MissingReference;
+use crate::live::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::{self, BootPhase, pod_of};
+use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
+use crate::system::timestamp::Timestamp;
+use crate::system::units::parse_bytes;
+use crate::text::{Command, Text, mqctl, text};
+use crate::ui::output;
+
+/// Seconds that a start may take on a slow node: a broker that started more recently is not a
+/// finding. A broker that waits for its peers longer than this waits in vain, because all pods of a
+/// release are created together.
+pub const USUAL_START: i64 = 120;
+/// Seconds within which a running broker becomes ready. Some charts wait up to ten minutes before
+/// the first readiness probe.
+const LONGEST_PROBE_DELAY: i64 = 660;
+/// The place in [`Snapshot::cookies`] from which a new pod gets its Erlang cookie.
+pub(super) const IN_SECRET: &str = "mqctl's Secret";
+
+/// The answers of Helm, kubectl and the brokers, from which a snapshot is made.
+pub struct SnapshotInput {
+    pub state: ClusterState,
+    /// The objects that `state` was read from.
+    pub objects: Vec<Value>,
+    pub outputs: PodOutput,
+    pub now: Timestamp,
+}
+
+/// A release and its brokers.
+pub struct Snapshot {
+    pub now: Timestamp,
+    pub profile: Profile,
+    pub names: ResourceNames,
+    /// The target for commands to paste.
+    pub target: Target,
+    pub cluster: ClusterState,
+    /// The StatefulSet as Kubernetes returns it; null if it does not exist.
+    pub set: Value,
+    /// The headless Service, by which the brokers find each other; null if it does not exist.
+    pub headless: Value,
+    /// Every Service of the release, and the one that mqctl creates for clients outside the
+    /// cluster.
+    pub services: Vec<Value>,
+    pub brokers: Vec<BrokerSnapshot>,
+    pub evidence: Evidence,
+    pub applications: Applications,
+    /// What an upgrade would refuse. Only read if a pod is waiting for some object.
+    pub missing_references: Vec<MissingReference>,
+    /// The entries of `users` whose password the brokers refuse, with the Secret that has it.
+    pub refused_users: BTreeMap<String, String>,
+    /// What keeps the release from being healthy.
+    pub problems: Vec<Finding>,
+    /// Reads without a usable answer.
+    pub failed_reads: Vec<FailedRead>,
+    /// The change of the profile that leads to a release which exists, if this one does not.
+    pub correction: Option<Text>,
+    /// The command to run if the brokers refuse the profile's password.
+    pub password_fix: Text,
+    /// The Erlang cookies that are stored outside the brokers: where each is stored, and its
+    /// fingerprint.
+    pub cookies: Vec<(&'static str, Fingerprint)>,
+}
+
+/// A broker and its pod.
+pub struct BrokerSnapshot {
+    pub pod: BrokerPod,
+    /// The broker's container; empty if the pod does not exist.
+    pub container: Container,
+    /// How the previous container ended, or else how the current one did; empty if neither has
+    /// ended.
+    pub last_end: StateDetails,
+    pub claim: Option<VolumeClaim>,
+    /// What is known of the broker's metadata store and its last stop.
+    pub evidence: BrokerEvidence,
+    /// What the probe found in the broker's container.
+    pub probe: ProbeResult,
+    /// The log of the container, without the text that clients can write into it.
+    pub log: String,
+    /// The same of the container before the last restart.
+    pub previous_log: String,
+    /// Both logs as they are. A finding may quote them, but must not depend on them.
+    pub untrusted_logs: [String; 2],
+    /// The last time that the kubelet ended its container because a probe failed.
+    pub probe_failure: Option<ProbeFailure>,
+    /// The newest warning of Kubernetes about the pod.
+    pub warning: Option<String>,
+    /// The newest warning of Kubernetes about the volume claim.
+    pub claim_warning: Option<String>,
+}
+
+impl Snapshot {
+    /// `local` contains the secrets from the profile's sources.
+    pub fn new(input: SnapshotInput, release: &Release, local: &SecretStore) -> Self {
+        let Release { profile, target, names } = release;
+        let SnapshotInput { state: cluster, objects, outputs, now } = input;
+
+        let mut pods = read_brokers::all_pods(names, &cluster);
+        for pod in &mut pods {
+            mark_if_rejected(pod, &cluster.events);
+        }
+        let readings = read_brokers::parse_outputs(names, pods, &outputs);
+        let saved = cluster
+            .evidence
+            .get()
+            .map(SavedReadings::read)
+            .filter(|saved| read_brokers::is_current_outage(saved, &readings))
+            .unwrap_or_default();
+
+        let mut failed_reads = outputs.failed;
+        let mut brokers = Vec::new();
+        for (mut reading, output) in readings.into_iter().zip(&outputs.probes) {
+            reading.mark_empty_volume(now, &cluster);
+            reading.attach_last_run();
+
+            let mut probe = ProbeResult::default();
+            if let Some(output) = output {
+                probe = ProbeResult::read(&output.text);
+                failed_reads.extend(output.failed_read(&reading.pod, true));
+            }
+            brokers.push(BrokerSnapshot::new(reading, probe, names, &cluster, &saved));
+        }
+
+        let answers = brokers
+            .iter()
+            .filter_map(|broker| Some((broker.name(), broker.probe.answer.as_ref()?)))
+            .collect();
+        let expected = &ExpectedHealth::of(release);
+        let problems =
+            Health { expected, target, names, state: &cluster, answers, secrets: local }.problems();
+
+        let workload = if profile.is_deployment() { "Deployment" } else { "StatefulSet" };
+        let services = objects.iter().filter(|object| object["kind"] == "Service");
+        let evidence = brokers.iter().map(|broker| broker.evidence.clone()).collect();
+        Self {
+            target: target.clone(),
+            set: find_object(&objects, workload, &names.stateful_set),
+            headless: find_object(&objects, "Service", names.headless_service()),
+            services: services.cloned().collect(),
+            evidence: Evidence::assess(now, evidence),
+            applications: applications(&brokers, now),
+            missing_references: Vec::new(),
+            refused_users: BTreeMap::new(),
+            correction: None,
+            password_fix: password_fix(profile, &cluster, local),
+            cookies: stored_cookies(profile, &cluster, local),
+            profile: profile.clone(),
+            names: names.clone(),
+            cluster,
+            brokers,
+            problems,
+            failed_reads,
+            now,
+        }
+    }
+
+    /// Returns the brokers that serve clients.
+    pub fn running(&self) -> impl Iterator<Item = &BrokerSnapshot> {
+        self.brokers.iter().filter(|broker| broker.runs())
+    }
+
+    pub fn not_running(&self) -> impl Iterator<Item = &BrokerSnapshot> {
+        self.brokers.iter().filter(|broker| !broker.runs())
+    }
+
+    pub fn missing(&self) -> impl Iterator<Item = &BrokerSnapshot> {
+        self.brokers.iter().filter(|broker| broker.pod.state == PodState::Missing)
+    }
+
+    pub fn all_brokers_run(&self) -> bool {
+        self.brokers.iter().all(BrokerSnapshot::runs)
+    }
+
+    pub fn brokers_where(
+        &self,
+        condition: impl Fn(&BrokerSnapshot) -> bool,
+    ) -> Vec<&BrokerSnapshot> {
+        self.brokers.iter().filter(|broker| condition(broker)).collect()
+    }
+
+    /// Returns the reads that the checks of a layer need and that failed, even if only for one
+    /// broker.
+    pub fn unread(&self, layer: Layer) -> Vec<&str> {
+        let reads = self.failed_reads.iter().map(|failed| failed.read.as_str());
+        reads
+            .filter(|read| {
+                let kind = if read.starts_with("kubectl exec") { "kubectl exec" } else { *read };
+                layer.reads().contains(&kind)
+            })
+            .collect()
+    }
+
+    /// Returns the Lease of the mqctl process that is changing the release now.
+    pub fn active_lease(&self) -> Option<&Lease> {
+        self.cluster.lease.as_ref().filter(|lease| !lease.is_expired)
+    }
+
+    /// Returns the seconds since this time, or `None` if the text is not a time.
+    pub fn age(&self, time: &str) -> Option<i64> {
+        Timestamp::read(time).map(|then| self.now.0 - then.0)
+    }
+
+    /// Returns whether a pod is starting or stopping within the usual time, or Kubernetes has not
+    /// created all pods yet.
+    pub fn is_changing(&self) -> bool {
+        self.not_running().any(|broker| broker.is_young(self)) || self.blocking_broker().is_some()
+    }
+
+    /// Returns the broker that runs but is not ready yet, if Kubernetes waits for it before it
+    /// creates the next pods.
+    pub fn blocking_broker(&self) -> Option<&BrokerSnapshot> {
+        if self.missing().next().is_none() || self.set.is_null() || self.is_parallel() {
+            return None;
+        }
+
+        self.running()
+            .find(|broker| matches!(broker.pod.state, PodState::Booting(_)))
+            .filter(|broker| broker.runs_for(self) < LONGEST_PROBE_DELAY)
+    }
+
+    /// Returns whether Kubernetes starts all pods at once. Its default is to start them in order.
+    pub fn is_parallel(&self) -> bool {
+        self.cluster.stateful_set.as_ref().is_some_and(|set| set.parallel)
+    }
+
+    /// Returns the ordinals of the pods that the StatefulSet requests.
+    pub fn ordinals(&self) -> Range<usize> {
+        let ordinals = self.cluster.stateful_set_spec().and_then(|spec| spec.ordinals.as_ref());
+        let start = ordinals.map_or(0, |ordinals| ordinals.start);
+        let replicas = self.cluster.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
+        start..start + replicas
+    }
+
+    pub fn template_container(&self) -> Option<&Container> {
+        self.cluster.pod_spec()?.container(&self.names.container)
+    }
+
+    /// Returns the recovery that an earlier run has not finished.
+    pub fn interrupted_recovery(&self) -> Option<RecoveryInProgress> {
+        self.cluster.journal.recovery.clone()
+    }
+
+    pub fn kubectl(&self, words: &[&str]) -> Command {
+        self.target.kubectl(words)
+    }
+
+    /// Returns a fix that changes a line of the profile.
+    pub fn upgrade_with(&self, line: impl Into<Text>) -> Text {
+        self.then_upgrade(with_remark(line, "in the profile"))
+    }
+
+    pub(super) fn upgrade_with_setting(&self, setting: Setting) -> Text {
+        self.upgrade_with(Text::setting(settings::lines(self.profile.keys(), &[setting])))
+    }
+
+    /// Returns a fix that ends with the command which applies the change.
+    pub fn then_upgrade(&self, change: impl Into<Text>) -> Text {
+        let change: Text = change.into();
+        text![change, ", then: ", mqctl!["upgrade", self.profile.name]]
+    }
+}
+
+impl BrokerSnapshot {
+    fn new(
+        reading: PartialReading,
+        probe: ProbeResult,
+        names: &ResourceNames,
+        cluster: &ClusterState,
+        saved: &SavedReadings,
+    ) -> Self {
+        let events = &cluster.events;
+        let pod = &reading.pod.object;
+        let status = pod.status.container(&names.container);
+        let warning = if reading.pod.exists() {
+            // What kept a container from starting is overcome once it runs.
+            let started = reading.pod.started.as_deref().filter(|_| reading.pod.is_running());
+            probe_failure::newest_warning(events, &pod.metadata, started.unwrap_or_default())
+        } else {
+            None
+        };
+
+        let claim = cluster.claims.iter().find(|claim| claim.metadata.name == reading.claim);
+        let claim_warning =
+            claim.and_then(|claim| probe_failure::newest_warning(events, &claim.metadata, ""));
+
+        let [log, previous_log] = reading.logs.clone();
+        Self {
+            container: pod.spec.container(&names.container).cloned().unwrap_or_default(),
+            last_end: status
+                .and_then(|status| status.last_termination().cloned())
+                .unwrap_or_default(),
+            probe_failure: ProbeFailure::find(events, &reading.pod.name, &names.container),
+            claim: claim.cloned(),
+            pod: reading.pod.clone(),
+            untrusted_logs: reading.untrusted_logs.clone(),
+            evidence: reading.into_evidence(saved),
+            warning,
+            claim_warning,
+            probe,
+            log,
+            previous_log,
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.pod.name
+    }
+
+    /// Returns whether the broker serves clients.
+    pub fn runs(&self) -> bool {
+        self.evidence.runs
+    }
+
+    /// Returns the highest layer that the broker has reached.
+    pub fn reached(&self) -> Layer {
+        match self.pod.state {
+            PodState::Missing | PodState::Rejected(_) => Layer::Admission,
+            PodState::Unschedulable(_) | PodState::NodeLost => Layer::Scheduling,
+            PodState::ImagePullFailed(_) | PodState::Creating(_) => Layer::Image,
+            PodState::Unstartable(_) | PodState::HeldBack => Layer::Start,
+            _ if self.runs() && self.probe.answer.is_some() => Layer::Applications,
+            _ => Layer::Boot,
+        }
+    }
+
+    /// Returns the seconds since the pod was created, or `None` if that is unknown.
+    pub fn pod_age(&self, snapshot: &Snapshot) -> Option<i64> {
+        snapshot.age(&self.pod.object.metadata.creation_timestamp)
+    }
+
+    /// Returns the seconds since the broker's container started or, if it has not started, since
+    /// its pod was created.
+    pub fn runs_for(&self, snapshot: &Snapshot) -> i64 {
+        let age = match &self.pod.started {
+            Some(time) => snapshot.age(time),
+            None => self.pod_age(snapshot),
+        };
+        age.unwrap_or(i64::MAX)
+    }
+
+    /// Returns whether the pod is stopping, or in its first start and within the usual time.
+    pub fn is_young(&self, snapshot: &Snapshot) -> bool {
+        let is_first_start = self.pod.restarts == 0 && self.pod.exists();
+        self.pod.state == PodState::Terminating
+            || (is_first_start && self.runs_for(snapshot) < USUAL_START)
+    }
+
+    pub fn phase(&self) -> BootPhase {
+        rabbitmq::phase(&self.log, &self.pod.name)
+    }
+
+    /// Describes the state of the pod. If the broker boots, its log shows how far it has come.
+    pub fn state(&self) -> String {
+        match self.pod.state {
+            PodState::Booting(_) => self.phase().to_string(),
+            // A pod without a readiness probe is ready from the start.
+            PodState::Ready if !self.runs() => self.phase().to_string(),
+            ref other => other.to_string(),
+        }
+    }
+
+    /// Returns the pods of the brokers that this broker counts as members of its cluster.
+    pub fn members(&self) -> Option<Vec<String>> {
+        let members = self.probe.answer.as_ref()?.members.as_ref()?;
+        Some(members.iter().map(|member| pod_of(member)).collect())
+    }
+
+    /// Returns the memory limit of the broker's container in bytes.
+    pub fn memory_limit(&self) -> Option<u64> {
+        parse_bytes(self.container.resources.limit("memory")?)
+    }
+
+    /// Describes the failed init container, if there is one. The broker starts only after all init
+    /// containers succeeded.
+    pub fn failed_init_container(&self) -> Option<String> {
+        self.pod.object.status.init_container_statuses.iter().find_map(|status| {
+            let end = status.state.terminated.as_ref().or(status.last_state.terminated.as_ref())?;
+            if end.exit_code == 0 || status.ready {
+                return None;
+            }
+
+            let name = &status.name;
+            let reason = if end.reason.is_empty() { "Error" } else { &end.reason };
+            Some(format!("init container {name} failed: {reason}, exit code {}", end.exit_code))
+        })
+    }
+
+    /// Returns the fingerprint of the Erlang cookie that the broker runs with, or else of the one
+    /// on its volume.
+    pub fn cookie(&self) -> Option<String> {
+        let running = self.probe.answer.as_ref().and_then(|answer| answer.cookie.as_deref());
+        match running.and_then(Fingerprint::from_hex) {
+            Some(fingerprint) => Some(fingerprint.long()),
+            None => self.evidence.reading.as_ref()?.cookie.clone(),
+        }
+    }
+}
+
+/// Returns the names of these brokers' pods.
+pub(crate) fn names<'a>(brokers: &[&'a BrokerSnapshot]) -> Vec<&'a str> {
+    brokers.iter().map(|broker| broker.name()).collect()
+}
+
+/// Renders a duration in seconds for people, such as `2m 10s`.
+pub(crate) fn duration(seconds: i64) -> String {
+    output::format_age(u64::try_from(seconds).unwrap_or_default())
+}
+
+/// Marks a missing pod as rejected if a quota or a policy refuses it. Only an event of the
+/// StatefulSet says so.
+fn mark_if_rejected(pod: &mut BrokerPod, events: &[Event]) {
+    if pod.state == PodState::Missing
+        && let Some(refusal) = events::pod_rejection(events, &pod.name)
+    {
+        pod.state = PodState::Rejected(refusal);
+    }
+}
+
+fn applications(brokers: &[BrokerSnapshot], now: Timestamp) -> Applications {
+    let answers = brokers
+        .iter()
+        .filter_map(|broker| Some((broker.name().to_owned(), broker.probe.traffic.clone()?)));
+    let mut applications = Applications::new(TRAFFIC.window, &answers.collect());
+
+    let logs =
+        brokers.iter().filter(|broker| broker.runs()).map(|broker| &broker.untrusted_logs[0]);
+    let refused = logs.flat_map(|log| logged::refused_logins(log, now));
+    applications.traffic.add_logged_refusals(refused.collect());
+    applications
+}
+
+fn find_object(objects: &[Value], kind: &str, name: &str) -> Value {
+    objects
+        .iter()
+        .find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
+        .cloned()
+        .unwrap_or_default()
+}
+
+/// Returns the command to run if the brokers refuse the profile's password. If the Secret in the
+/// cluster contains another password, that one may be right. Otherwise the user needs a new
+/// password. If the profile names a source for it, or the chart takes it as a value, `mqctl plan`
+/// shows what to change first.
+fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) -> Text {
+    let in_profile = fingerprint(Some(local), SecretKind::Password);
+    let in_secret = fingerprint(cluster.secret.as_ref(), SecretKind::Password);
+
+    let name = &profile.name;
+    if in_profile.is_some() && in_secret.is_some() && in_profile != in_secret {
+        let adopt = mqctl!["credentials", "adopt", name];
+        with_remark(adopt, "takes over the password that the brokers accept")
+    } else if profile.credentials.password.is_none() && profile.chart.plain_secrets().is_empty() {
+        with_remark(mqctl!["credentials", "rotate", name], "sets a new password")
+    } else {
+        with_remark(mqctl!["plan", name], "shows the commands for this profile")
+    }
+}
+
+fn stored_cookies(
+    profile: &Profile,
+    cluster: &ClusterState,
+    local: &SecretStore,
+) -> Vec<(&'static str, Fingerprint)> {
+    if profile.is_kept_by_broker(SecretKind::ErlangCookie) {
+        return Vec::new();
+    }
+
+    let mut cookies = Vec::new();
+    for (place, secrets) in [(IN_SECRET, cluster.secret.as_ref()), ("the profile", Some(local))] {
+        if let Some(cookie) = fingerprint(secrets, SecretKind::ErlangCookie) {
+            cookies.push((place, cookie));
+        }
+    }
+    cookies
+}
+
+fn fingerprint(secrets: Option<&SecretStore>, kind: SecretKind) -> Option<Fingerprint> {
+    secrets?.get(kind).map(Secret::fingerprint)
+}

@@ -1,0 +1,153 @@
+//! The strategies on Khepri: any majority of the volumes boots by itself.
+//!
+//! A member with a blank volume must be forgotten before it starts. Otherwise it can crash the
+//! metadata store of a healthy peer (seen with 4.2.5), or fail at each start (seen with 4.3.6).
+
+use super::{
+    Evaluation, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Strategy, StrategyDetails, details_without,
+    loss_of_queues, replace,
+};
+use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
+use crate::diagnosis::evidence::{BrokerEvidence, Evidence, Quorum};
+
+pub(super) fn evaluate(
+    strategy: Strategy,
+    evidence: &Evidence,
+    quorum: &Quorum,
+    requested_pod: Option<&str>,
+) -> Evaluation {
+    match strategy {
+        Strategy::Together => together(evidence, quorum),
+        Strategy::NewestFirst => Err("on Khepri the order does not matter".to_owned()),
+        Strategy::Forget => forget(evidence, quorum),
+        Strategy::ForceBoot => {
+            let instead = if quorum.majority() {
+                ": use `together`"
+            } else if standalone(evidence, quorum, None).is_ok() {
+                ": use `khepri-standalone`"
+            } else {
+                ""
+            };
+            Err(format!("on Khepri a force boot has no effect{instead}"))
+        }
+        Strategy::KhepriStandalone => standalone(evidence, quorum, requested_pod),
+        Strategy::Replace => replace::evaluate(evidence, requested_pod),
+        Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
+    }
+}
+
+/// Evaluates a strategy while some brokers run, and other members have blank volumes.
+pub(super) fn with_running_brokers(
+    strategy: Strategy,
+    evidence: &Evidence,
+    running: &[String],
+) -> Evaluation {
+    let quorum = Quorum::from_nodes(&evidence.nodes);
+    let blank = blank_members(evidence);
+    let has_leader = 2 * running.len() > quorum.members.len();
+    let may_have_majority = quorum.majority() || evidence.unknown().next().is_some();
+
+    match strategy {
+        // No member can be forgotten until enough brokers with data run.
+        Strategy::Together if !has_leader && may_have_majority => {
+            Ok((StrategyDetails::default(), rejoin_warning(&blank)))
+        }
+        Strategy::Together => Err(format!(
+            "the volume of {} is blank: the cluster must forget it before it starts",
+            blank.join(", ")
+        )),
+        Strategy::Forget if !has_leader => {
+            Err("the brokers that run are not a majority".to_owned())
+        }
+        Strategy::Forget if replace::evaluate(evidence, None).is_ok() => {
+            Err("all other brokers run: use `replace`".to_owned())
+        }
+        Strategy::Forget => {
+            Ok((details_without(evidence, running.to_vec(), &blank), loss_of_queues(&blank)))
+        }
+        _ => evaluate(strategy, evidence, &quorum, None),
+    }
+}
+
+fn forget(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
+    let blank = blank_members(evidence);
+    if blank.is_empty() {
+        return Err(NOTHING_LOST.to_owned());
+    }
+    if !quorum.majority() {
+        return Err("only a majority of the volumes can forget a member".to_owned());
+    }
+    Ok((details_without(evidence, quorum.with_data.clone(), &blank), loss_of_queues(&blank)))
+}
+
+/// Starts the majority first if any volume is blank. A blank broker that boots before the others
+/// forms its own cluster, like the first broker of a new release. If the majority already serves
+/// clients, it joins that cluster, even if no member lists it. Seen with 4.3.6, where the first
+/// pod's volume was blank.
+fn together(evidence: &Evidence, quorum: &Quorum) -> Evaluation {
+    if !quorum.majority() {
+        let why = "no majority of volumes is left: blank brokers would form a new, empty cluster";
+        return Err(why.to_owned());
+    }
+
+    let mut details = StrategyDetails::default();
+    if evidence.nodes.iter().any(is_stopped_and_blank) {
+        details.first.clone_from(&quorum.with_data);
+    }
+    Ok((details, rejoin_warning(&blank_members(evidence))))
+}
+
+fn standalone(evidence: &Evidence, quorum: &Quorum, requested_pod: Option<&str>) -> Evaluation {
+    if quorum.majority() {
+        return Err("a majority of volumes is left and boots by itself: use `together`".to_owned());
+    }
+    if let Some(BrokerEvidence { pod, .. }) = evidence.unknown().next() {
+        return Err(format!("the volume of {pod} could not be read, and may complete a majority"));
+    }
+
+    let [survivor] = quorum.with_data.as_slice() else {
+        return Err(format!(
+            "several volumes have data ({}): the second one would crash the metadata store of the \
+             first",
+            quorum.with_data.join(", ")
+        ));
+    };
+    if let Some(pod) = requested_pod
+        && pod != survivor
+    {
+        return Err(format!("the volume of {pod} is blank: only {survivor} has data"));
+    }
+
+    let lost: Vec<String> = quorum.members.iter().filter(|pod| *pod != survivor).cloned().collect();
+    let risk = format!("{}; what only they knew is lost", rejoin_warning(&lost));
+    Ok((details_without(evidence, vec![survivor.clone()], &lost), risk))
+}
+
+/// Returns the members of a Khepri cluster that have blank volumes.
+pub(super) fn blank_members(evidence: &Evidence) -> Vec<String> {
+    if !evidence.readings().any(|reading| reading.store == MetadataStore::Khepri) {
+        return Vec::new();
+    }
+
+    let members: Vec<&String> =
+        evidence.readings().flat_map(BrokerReading::khepri_members).collect();
+    evidence.pods_where(|node| {
+        is_stopped_and_blank(node) && (members.is_empty() || members.contains(&&node.pod))
+    })
+}
+
+fn is_stopped_and_blank(node: &BrokerEvidence) -> bool {
+    !node.runs && node.is_blank()
+}
+
+/// Returns what is lost if members rejoin with blank volumes. The other members know all queues,
+/// but not the messages of classic queues.
+/// Source: RabbitMQ documentation, Clustering Guide, "What is Replicated?"; seen with 4.0.5 and
+/// 4.3.6.
+fn rejoin_warning(blank: &[String]) -> String {
+    if blank.is_empty() {
+        NO_LOSS.to_owned()
+    } else {
+        format!("classic queues of {} come back empty", blank.join(", "))
+    }
+}

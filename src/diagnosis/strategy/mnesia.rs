@@ -1,0 +1,146 @@
+//! The strategies for stopped brokers on Mnesia: only the broker that stopped last is sure to have
+//! all metadata.
+
+use super::{
+    Evaluation, NO_LOSS, NOTHING_DAMAGED, NOTHING_LOST, Strategy, StrategyDetails,
+    blank_volume_refusal, details_without, loss_of_queues,
+};
+use crate::diagnosis::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder};
+use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
+
+pub(super) fn evaluate(
+    strategy: Strategy,
+    evidence: &Evidence,
+    order: &ShutdownOrder,
+    requested_pod: Option<&str>,
+) -> Evaluation {
+    let lost = evidence.pods_where(|node| node.is_blank() && order.rank.contains(&node.pod));
+    let shutdown = FullShutdown { evidence, order, requested_pod, lost: &lost };
+
+    match strategy {
+        Strategy::Together | Strategy::NewestFirst if !lost.is_empty() => {
+            Err(blank_volume_refusal(&lost))
+        }
+        Strategy::Together => shutdown.together(),
+        Strategy::NewestFirst => shutdown.newest_first(),
+        Strategy::Forget => shutdown.forget(),
+        Strategy::ForceBoot => shutdown.force_boot(),
+        Strategy::KhepriStandalone => Err("the metadata is in Mnesia".to_owned()),
+        Strategy::Replace => super::replace::evaluate(evidence, requested_pod),
+        Strategy::Repair => Err(NOTHING_DAMAGED.to_owned()),
+    }
+}
+
+struct FullShutdown<'a> {
+    evidence: &'a Evidence,
+    order: &'a ShutdownOrder,
+    /// The pod that the user wants to start first.
+    requested_pod: Option<&'a str>,
+    /// The members whose volumes are blank.
+    lost: &'a [String],
+}
+
+impl FullShutdown<'_> {
+    fn together(&self) -> Evaluation {
+        if !self.order.together_is_safe() {
+            return Err(format!(
+                "loads the copy of {}: queues and users declared after it stopped would be lost",
+                self.order.lowest
+            ));
+        }
+        Ok((StrategyDetails::default(), NO_LOSS.to_owned()))
+    }
+
+    fn newest_first(&self) -> Evaluation {
+        let first = self.first_pods()?;
+        if first.len() == self.order.rank.len() {
+            return Err("no broker is known to have stopped earlier".to_owned());
+        }
+
+        let risk = if first.len() == 1 {
+            NO_LOSS.to_owned()
+        } else {
+            format!("loses nothing that {} knew", first[0])
+        };
+        Ok((StrategyDetails { first, ..StrategyDetails::default() }, risk))
+    }
+
+    fn forget(&self) -> Evaluation {
+        if self.lost.is_empty() {
+            return Err(NOTHING_LOST.to_owned());
+        }
+        let first = self.first_pods()?;
+
+        let mut risk = loss_of_queues(self.lost);
+        if self.order.confidence != Confidence::Certain {
+            risk.push_str("; and what only they knew");
+        }
+        Ok((details_without(self.evidence, first, self.lost), risk))
+    }
+
+    fn force_boot(&self) -> Evaluation {
+        let order = self.order;
+        if self.lost.is_empty() && order.together_is_safe() {
+            return Err("starting all together loses nothing: use `together`".to_owned());
+        }
+
+        // The request for a lost member is refused below, with a more exact reason.
+        let requests_lost_member =
+            self.requested_pod.is_some_and(|pod| self.lost.iter().any(|lost| lost == pod));
+        if !self.lost.is_empty() && !requests_lost_member {
+            return Err("the lost member must be forgotten first: use `forget`".to_owned());
+        }
+
+        let pod = match self.requested_pod {
+            Some(pod) => pod,
+            None if order.confidence == Confidence::Tie => {
+                let tied = order.newest.join(" and ");
+                return Err(format!("{tied} tie: use `newest-first`, or name one with --broker"));
+            }
+            None => order.newest.first().map(String::as_str).unwrap_or_default(),
+        };
+        self.require_data(pod)?;
+
+        let risk = if order.newest.iter().any(|newest| newest == pod) {
+            "what only other brokers knew".to_owned()
+        } else {
+            format!("queues and users declared after {pod} stopped, with their messages")
+        };
+        Ok((StrategyDetails { first: vec![pod.to_owned()], ..StrategyDetails::default() }, risk))
+    }
+
+    /// Returns the brokers that may be the newest. The one that the user requested comes first.
+    fn first_pods(&self) -> Result<Vec<String>, String> {
+        let mut first = self.order.newest.clone();
+        if let Some(unread) = first.iter().find(|pod| self.order.unread.contains(*pod)) {
+            return Err(format!("{unread} may be the newest and could not be read"));
+        }
+        if first.is_empty() {
+            let why = "the evidence is contradictory: mqctl cannot tell which broker stopped last";
+            return Err(why.to_owned());
+        }
+
+        if let Some(requested) = self.requested_pod {
+            let Some(position) = first.iter().position(|pod| pod == requested) else {
+                return Err(format!("{requested} stopped before {}", first.join(", ")));
+            };
+            first.swap(0, position);
+        }
+        Ok(first)
+    }
+
+    fn require_data(&self, pod: &str) -> Result<(), String> {
+        match self.evidence.node(pod).and_then(BrokerEvidence::store) {
+            Some(MetadataStore::Mnesia) => Ok(()),
+            Some(MetadataStore::Blank) => {
+                let can_forget = Self { requested_pod: None, ..*self }.forget().is_ok();
+                let instead = if can_forget { ": use `forget`" } else { "" };
+                Err(format!(
+                    "the volume of {pod} is blank, and it would boot as an empty broker{instead}"
+                ))
+            }
+            _ => Err(format!("the volume of {pod} could not be read")),
+        }
+    }
+}

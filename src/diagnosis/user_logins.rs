@@ -1,0 +1,51 @@
+//! Asks a broker whether it accepts the passwords that the applications in `users` read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use crate::live::credentials::generated_passwords::GeneratedPasswords;
+use crate::live::credentials::users::fetch_passwords;
+use crate::live::state::ClusterState;
+use crate::operations::credentials::bindings::Bindings;
+use crate::profile::Release;
+use crate::rabbitmq::broker;
+use crate::rabbitmq::users::{self, UserReport};
+use crate::system::process::CommandRunner;
+use crate::system::secret::SecretStore;
+
+/// Returns the users whose password is refused, each with the Secret that has it.
+pub(super) fn find_refused(
+    tools: &CommandRunner,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<BTreeMap<String, String>> {
+    let Release { profile, names, .. } = release;
+    let Some(pod) = state.ready().next() else { return Ok(BTreeMap::new()) };
+
+    let generated = GeneratedPasswords::resolve(profile, state)?;
+    let mut passwords = fetch_passwords(tools, release, state.namespace, &generated)?;
+    let bindings = Bindings { tools, release, state };
+
+    // An application with a binding knows only that Secret.
+    let mut secrets = BTreeMap::new();
+    for user in &profile.users {
+        if let Some(binding) = &user.binding
+            && let Some(password) = bindings.fetch(binding).ok().and_then(|it| it.password())
+        {
+            passwords.by_user.insert(user.name.clone(), password);
+            secrets.insert(user.name.clone(), binding.to_string());
+        } else if !generated.unstored.contains_key(&user.name) {
+            let secret = user.secret().unwrap_or(&names.user_passwords);
+            secrets.insert(user.name.clone(), secret.to_owned());
+        }
+    }
+
+    let query = users::query(pod, &profile.users, &Arc::new(passwords));
+    let reply = tools.run(&query, &SecretStore::default())?;
+    let report: UserReport = broker::read(&reply).map_err(anyhow::Error::msg)?;
+
+    secrets.retain(|name, _| report.existing.iter().any(|user| user.name == *name && !user.login));
+    Ok(secrets)
+}

@@ -1,0 +1,204 @@
+//! The traffic of a release, and the pods that cause it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::Result;
+
+use super::failed_read::{self, FailedRead};
+use super::observe::StateQuery;
+use super::{Live, MAX_BROKERS};
+use crate::context::Context;
+use crate::diagnosis::verdict::Verdict;
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::profile::Release;
+use crate::rabbitmq::traffic::{ClientId, Part, Sample, Traffic, TrafficQuery};
+use crate::rabbitmq::{broker, pod_of};
+use crate::system::secret::SecretStore;
+use crate::system::units::{count, named};
+use crate::text::mqctl;
+use crate::text::printable::one_line;
+use crate::ui::page::Page;
+
+pub use addresses::{Addresses, Source};
+
+mod addresses;
+
+pub const NO_STATISTICS: &str = "RabbitMQ does not count the messages of each client, so publishers \
+    and loops are unknown; enable the plugin rabbitmq_prometheus, or set `collect_statistics = fine`";
+
+#[derive(Debug, Default)]
+pub struct Applications {
+    pub traffic: Traffic,
+    pub addresses: Addresses,
+    /// The pods of the brokers that have answered.
+    pub brokers: Vec<String>,
+    /// The other brokers, whose queues and clients are missing.
+    pub failed: Vec<FailedRead>,
+}
+
+impl Applications {
+    /// Asks all brokers in parallel, and meanwhile reads the pods if the query has connections.
+    ///
+    /// # Errors
+    /// No broker answers.
+    pub(crate) fn fetch(
+        context: &Context,
+        release: &Release,
+        query: &TrafficQuery<'_>,
+    ) -> Result<Self> {
+        let (answers, addresses) = std::thread::scope(|scope| {
+            let has_connections = query.parts.contains(&Part::Connections);
+            let addresses =
+                has_connections.then(|| scope.spawn(|| Addresses::fetch(context, &release.target)));
+            let answers = ask_members(context, release, query);
+            (answers, addresses.and_then(|thread| thread.join().ok()).unwrap_or_default())
+        });
+        Ok(Self { addresses, ..Self::new(query.window, &answers?) })
+    }
+
+    /// Joins the answers of the brokers. It knows no address yet.
+    pub(crate) fn new(window: Duration, answers: &Answers) -> Self {
+        let mut samples = Vec::new();
+        let mut failed = Vec::new();
+        for (pod, answer) in answers {
+            match answer {
+                Ok(sample) => samples.push((pod.as_str(), sample)),
+                Err(reason) => failed.push(FailedRead::new(format!("kubectl exec {pod}"), reason)),
+            }
+        }
+
+        let brokers = samples.iter().map(|(pod, _)| (*pod).to_owned()).collect();
+        Self {
+            traffic: Traffic::new(window, &samples),
+            addresses: Addresses::default(),
+            brokers,
+            failed,
+        }
+    }
+
+    /// Returns a line for each workload and user, such as "pod shop/mailer-7d9f-x2k of Deployment
+    /// shop/mailer, user `mail`".
+    pub fn describe<'a>(&self, clients: impl IntoIterator<Item = &'a ClientId>) -> Vec<String> {
+        self.group(clients).values().map(|group| self.describe_group(group)).collect()
+    }
+
+    /// Groups clients by their application and their user.
+    pub fn group<'a>(
+        &self,
+        clients: impl IntoIterator<Item = &'a ClientId>,
+    ) -> BTreeMap<(String, &'a str), Vec<&'a ClientId>> {
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for client in BTreeSet::from_iter(clients) {
+            let application = self.addresses.application(&client.address);
+            groups.entry((application, client.user.as_str())).or_default().push(client);
+        }
+        groups
+    }
+
+    /// `NAMESPACE/POD`, each once.
+    pub fn pods(&self, clients: &[&ClientId]) -> Vec<&str> {
+        let pods: BTreeSet<&str> =
+            clients.iter().filter_map(|client| self.addresses.pod(&client.address)).collect();
+        Vec::from_iter(pods)
+    }
+
+    /// Describes one of the groups that [`Self::group`] returns.
+    pub fn describe_group(&self, group: &[&ClientId]) -> String {
+        let ClientId { address, user } = group[0];
+        let application = self.addresses.application(address);
+        let pods: Vec<String> = self.pods(group).into_iter().map(str::to_owned).collect();
+
+        let mut line = match (pods.as_slice(), self.addresses.source(address).remark()) {
+            ([], Some(remark)) => format!("{application} ({remark})"),
+            ([], None) => application,
+            ([pod], _) if application == format!("Pod {pod}") => format!("pod {pod}"),
+            ([pod], _) => format!("pod {pod} of {application}"),
+            _ => format!("{application} ({}: {})", count(pods.len(), "pod"), named(&pods)),
+        };
+        if !user.is_empty() {
+            line += &format!(", user `{user}`");
+        }
+
+        let name = self.traffic.clients.get(group[0]).and_then(|client| client.name.as_ref());
+        if let Some(name) = name.filter(|_| pods.is_empty()) {
+            line += &format!(", connection `{name:.80}`");
+        }
+        one_line(&line)
+    }
+
+    /// The end of a page, which says what is missing on it.
+    pub(crate) fn gaps(&self) -> Page {
+        let mut page = failed_read::page(&self.failed);
+        if self.traffic.lacks_statistics {
+            page.warning(NO_STATISTICS);
+        }
+        page
+    }
+
+    pub(crate) fn exit_code(&self) -> ExitCode {
+        Verdict::new(false, &self.failed).outcome(ExitCode::Failed)
+    }
+}
+
+/// For each pod its sample, or why it has none.
+type Answers = BTreeMap<String, Result<Sample, String>>;
+
+/// The cluster may have more or fewer brokers than the profile, which the first answers show.
+fn ask_members(context: &Context, release: &Release, query: &TrafficQuery<'_>) -> Result<Answers> {
+    let mut answers = ask(context, release, query, &release.names.pods)?;
+    let nodes = answers.values().flatten().flat_map(|sample| &sample.members);
+    let members: BTreeSet<String> = nodes.map(|node| pod_of(node)).collect();
+    if members.is_empty() {
+        return Err(no_answer(context, release, &answers));
+    }
+    anyhow::ensure!(
+        members.len() <= MAX_BROKERS as usize,
+        "the brokers report {} members, but mqctl manages at most {MAX_BROKERS}",
+        members.len()
+    );
+
+    answers.retain(|pod, answer| answer.is_ok() || members.contains(pod));
+    let others: Vec<String> =
+        members.into_iter().filter(|pod| !answers.contains_key(pod)).collect();
+    answers.extend(ask(context, release, query, &others)?);
+    Ok(answers)
+}
+
+fn ask(
+    context: &Context,
+    release: &Release,
+    query: &TrafficQuery<'_>,
+    pods: &[String],
+) -> Result<Answers> {
+    let calls: Vec<_> = pods.iter().map(|pod| query.call().on(&release.target, pod)).collect();
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    context.stop_if_interrupted()?;
+
+    let mut answers = Answers::new();
+    for (pod, reply) in pods.iter().zip(replies) {
+        let reply = reply?;
+        if kubectl::kind_of(&reply.stderr) == ErrorKind::PermissionDenied {
+            return Err(kubectl::from_output("kubectl exec", &reply).into());
+        }
+        answers.insert(pod.clone(), broker::read(&reply));
+    }
+    Ok(answers)
+}
+
+fn no_answer(context: &Context, release: &Release, answers: &Answers) -> anyhow::Error {
+    // This read has the better error if the whole cluster is out of reach.
+    if let Err(error) = Live::observe(&context.tools, &StateQuery::new(release, &[])) {
+        return error;
+    }
+
+    let mut message = format!("no broker of `{}` answers", release.target.release);
+    if let Some(Err(reason)) = answers.values().next() {
+        message += &format!(": {reason}");
+    }
+    Failure::new(ErrorKind::Unreachable, message)
+        .hint(mqctl!["doctor", release.profile.name])
+        .into()
+}

@@ -1,0 +1,231 @@
+//! Asks the brokers which of the stored secrets are right.
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::rabbitmq::{self, BrokerStatus, StatusQuery, login};
+use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
+use crate::text::text;
+
+/// A place that may contain the secrets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Holder {
+    /// mqctl's own Secret.
+    Cluster,
+    /// The profile's sources and the secrets file.
+    Local,
+    /// The chart's own Secret, or the one that its pods refer to.
+    Chart(String),
+    /// The values that Helm stores for the release.
+    Values,
+    /// A pod whose broker container runs.
+    Broker(String),
+}
+
+/// The secrets from one place, which may be right or wrong.
+pub(crate) struct Candidate {
+    pub(crate) holder: Holder,
+    pub(crate) secrets: SecretStore,
+}
+
+/// The candidates, and which of them have the right secrets. `cookie` and `password` are indexes of
+/// `candidates`.
+pub(crate) struct CheckResult {
+    pub(crate) candidates: Vec<Candidate>,
+    pub(crate) cookie: Option<usize>,
+    pub(crate) password: Option<usize>,
+    /// Whether at least one broker answered, so that the cookies were checked.
+    pub(crate) answered: bool,
+    /// Whether at least one broker has booted, so that the passwords were checked. Brokers that
+    /// look up users elsewhere cannot check them.
+    pub(crate) booted: bool,
+}
+
+/// The name of a pod, and what its broker answered, or why it did not answer.
+pub(crate) type BrokerAnswer = (String, Result<BrokerStatus, String>);
+
+/// Asks the brokers in these pods for their status, and whether they accept the password in
+/// `secrets`.
+pub(crate) fn ask<'a>(
+    context: &Context,
+    target: &Target,
+    user: &str,
+    pods: impl Iterator<Item = &'a str>,
+    secrets: &SecretStore,
+) -> Result<Vec<BrokerAnswer>> {
+    let pods: Vec<&str> = pods.collect();
+    let calls = StatusQuery::default().commands(target, pods.iter().copied(), user, secrets);
+
+    let mut answers = Vec::new();
+    for (pod, reply) in pods.into_iter().zip(context.tools.run_all(&calls, secrets)) {
+        answers.push((pod.to_owned(), rabbitmq::read(&reply?)));
+    }
+    Ok(answers)
+}
+
+/// Asks all running brokers which candidates have the right secrets. The secrets that the pods
+/// themselves contain are read only if no other candidate has the right ones.
+///
+/// # Errors
+/// Running brokers that do not answer, brokers with different cookies; kubectl cannot be started.
+pub(crate) fn check_candidates(
+    context: &Context,
+    target: &Target,
+    user: &str,
+    state: &ClusterState,
+    candidates: Vec<Candidate>,
+) -> Result<CheckResult> {
+    let brokers = Brokers::ask(context, target, user, state)?;
+    let cookie = brokers.common_cookie()?;
+    let has_external_login =
+        brokers.answers.iter().any(|(_, answer)| answer.external_login().is_some());
+
+    let mut result = CheckResult {
+        candidates,
+        cookie: None,
+        password: None,
+        answered: !brokers.answers.is_empty(),
+        booted: brokers.booted().is_some() && !has_external_login,
+    };
+    brokers.check(&mut result, cookie.as_ref(), 0)?;
+
+    if result.answered && (result.cookie.is_none() || result.password.is_none()) {
+        let checked = result.candidates.len();
+        result.candidates.extend(brokers.secrets_in_pods()?);
+        brokers.check(&mut result, cookie.as_ref(), checked)?;
+    }
+    Ok(result)
+}
+
+/// The brokers that answered, and what is needed to ask them again.
+struct Brokers<'a> {
+    context: &'a Context,
+    target: &'a Target,
+    user: &'a str,
+    answers: Vec<(String, BrokerStatus)>,
+}
+
+impl<'a> Brokers<'a> {
+    /// Asks the running brokers. A broker that does not answer is an error only if no other broker
+    /// answers.
+    fn ask(
+        context: &'a Context,
+        target: &'a Target,
+        user: &'a str,
+        state: &ClusterState,
+    ) -> Result<Self> {
+        let mut answers = Vec::new();
+        let mut silent = Vec::new();
+        for (pod, answer) in ask(context, target, user, state.running(), &SecretStore::default())? {
+            match answer {
+                Ok(answer) => answers.push((pod, answer)),
+                Err(reason) => silent.push((pod, reason)),
+            }
+        }
+
+        // A running broker has a cookie. Without its answer mqctl could choose a wrong one.
+        if answers.is_empty()
+            && let Some((pod, reason)) = silent.first()
+        {
+            let message = format!("`{pod}` runs but did not answer: {reason}");
+            let logs =
+                target.kubectl(&["logs", pod, "--container", &target.container, "--tail", "20"]);
+            return Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(logs).into());
+        }
+        Ok(Self { context, target, user, answers })
+    }
+
+    /// The fingerprint of the cookie that all brokers have, or nothing if no broker reported one.
+    ///
+    /// Beside brokers that serve clients, one that cannot boot does not count: it may have started
+    /// with a wrong cookie from the Secret, and then a restart helps only after the Secret is
+    /// corrected.
+    fn common_cookie(&self) -> Result<Option<Fingerprint>> {
+        let has_booted_broker = self.booted().is_some();
+        let mut cookies = self
+            .answers
+            .iter()
+            .filter(|(_, answer)| answer.running == Some(true) || !has_booted_broker)
+            .filter_map(|(pod, answer)| {
+                Some((pod, Fingerprint::from_hex(answer.cookie.as_deref()?)?))
+            });
+
+        let Some((first, common)) = cookies.next() else { return Ok(None) };
+        let Some((pod, other)) = cookies.find(|(_, cookie)| *cookie != common) else {
+            return Ok(Some(common));
+        };
+
+        let message = format!(
+            "the brokers use different Erlang cookies: `{first}` has {}, `{pod}` has {}",
+            common.short(),
+            other.short()
+        );
+        let restart = self.target.kubectl(&["delete", "pod", pod]);
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint(text!["restart the broker with the wrong one: ", restart])
+            .code(ErrorCode::CredMismatch)
+            .into())
+    }
+
+    /// The first pod whose broker has booted.
+    fn booted(&self) -> Option<&str> {
+        self.answers
+            .iter()
+            .find(|(_, answer)| answer.running == Some(true))
+            .map(|(pod, _)| pod.as_str())
+    }
+
+    /// Records which candidates have the right secrets. Candidates before the index `from` are
+    /// skipped.
+    fn check(
+        &self,
+        result: &mut CheckResult,
+        cookie: Option<&Fingerprint>,
+        from: usize,
+    ) -> Result<()> {
+        for (index, candidate) in result.candidates.iter().enumerate().skip(from) {
+            let own_cookie =
+                candidate.secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint);
+            if result.cookie.is_none() && cookie.is_some() && own_cookie.as_ref() == cookie {
+                result.cookie = Some(index);
+            }
+            if result.password.is_none() && self.accept_password(&candidate.secrets)? {
+                result.password = Some(index);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a broker accepts this password. One broker is enough, because all brokers of a
+    /// cluster have the same users.
+    fn accept_password(&self, secrets: &SecretStore) -> Result<bool> {
+        let (Some(pod), Some(_)) = (self.booted(), secrets.get(SecretKind::Password)) else {
+            return Ok(false);
+        };
+
+        let answers = ask(self.context, self.target, self.user, [pod].into_iter(), secrets)?;
+        Ok(answers
+            .into_iter()
+            .any(|(_, answer)| answer.is_ok_and(|answer| answer.login == Some(true))))
+    }
+
+    /// Reads the secrets that the pods themselves contain. Each pod may have been started with
+    /// another password.
+    fn secrets_in_pods(&self) -> Result<Vec<Candidate>> {
+        let calls: Vec<_> =
+            self.answers.iter().map(|(pod, _)| rabbitmq::read_secrets(self.target, pod)).collect();
+        let replies = self.context.tools.run_all(&calls, &SecretStore::default());
+
+        let mut candidates = Vec::new();
+        for ((pod, _), reply) in self.answers.iter().zip(replies) {
+            if let Some(secrets) = login::from_broker_output(&reply?) {
+                candidates.push(Candidate { holder: Holder::Broker(pod.clone()), secrets });
+            }
+        }
+        Ok(candidates)
+    }
+}

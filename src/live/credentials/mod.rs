@@ -1,0 +1,426 @@
+//! The Erlang cookie and the password of a release. mqctl takes them from the profile's sources,
+//! the secrets file or the cluster, in this order, and generates them if none has them.
+
+use std::io::IsTerminal as _;
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use super::discovery::login;
+use super::observe::secret_in_cluster;
+use super::state::ClusterState;
+use crate::context::Context;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::profile::{Profile, Release, SecretSource};
+use crate::system::secret::{Secret, SecretKind, SecretStore};
+use crate::system::secrets_file;
+use crate::text::{Command, Text, mqctl, text};
+use crate::ui::output;
+use advice::AdviceInput;
+use broker_check::BrokerAnswer;
+use outdated::Outdated;
+use source::{resolve, source_of};
+
+pub use rotation::UnfinishedRotation;
+pub(crate) use rotation::{postpone_password_rotation, require_no_rotation};
+pub(crate) use source::{SourceCheck, try_sources};
+
+mod advice;
+pub(crate) mod approval;
+pub(crate) mod broker_check;
+mod commands;
+pub mod compare;
+pub(crate) mod generated_passwords;
+pub(crate) mod outdated;
+pub mod pod_secrets;
+pub(crate) mod retired;
+mod rotation;
+pub(crate) mod secret_readers;
+mod source;
+pub mod tls_secret;
+pub mod users;
+
+/// Where a secret was found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CredentialOrigin {
+    /// A source in the profile.
+    Profile(String),
+    /// The secrets file beside the profile.
+    File,
+    /// mqctl's own Secret in the cluster.
+    Cluster,
+    /// The backup that is being restored.
+    Backup,
+    /// The secret was not found. mqctl generates it when it executes the plan.
+    Generated,
+}
+
+/// The secrets that were found, and where each one comes from.
+#[derive(Debug)]
+pub struct ResolvedCredentials {
+    pub secrets: SecretStore,
+    pub origins: Vec<(SecretKind, CredentialOrigin)>,
+    pub file: PathBuf,
+    /// How plans and messages call the file.
+    pub file_title: String,
+    /// Whether mqctl's Secret contains both secrets already, with the same values.
+    pub in_cluster: bool,
+}
+
+impl ResolvedCredentials {
+    pub fn origin(&self, kind: SecretKind) -> &CredentialOrigin {
+        match self.origins.iter().find(|(known, _)| *known == kind) {
+            Some((_, origin)) => origin,
+            None => &CredentialOrigin::Generated,
+        }
+    }
+
+    fn with_origin(&self, origin: &CredentialOrigin) -> Vec<SecretKind> {
+        SecretKind::BOTH.into_iter().filter(|&kind| self.origin(kind) == origin).collect()
+    }
+
+    pub(crate) fn insert(&mut self, kind: SecretKind, secret: Secret, origin: CredentialOrigin) {
+        self.secrets.insert(kind, secret);
+        self.origins.push((kind, origin));
+    }
+
+    fn add_missing(&mut self, mut secrets: SecretStore, origin: &CredentialOrigin) {
+        for kind in SecretKind::BOTH {
+            if self.secrets.get(kind).is_none()
+                && let Some(secret) = secrets.remove(kind)
+            {
+                self.insert(kind, secret, origin.clone());
+            }
+        }
+    }
+
+    /// The secrets that are so short that they can be guessed.
+    pub fn short(&self) -> Vec<SecretKind> {
+        SecretKind::BOTH
+            .into_iter()
+            .filter(|&kind| self.secrets.get(kind).is_some_and(Secret::is_short))
+            .collect()
+    }
+
+    /// The secrets that were not found, so that mqctl has to generate them.
+    pub fn to_generate(&self) -> Vec<SecretKind> {
+        self.with_origin(&CredentialOrigin::Generated)
+    }
+
+    /// The secrets that only the cluster or a backup has, because the secrets file was lost.
+    pub fn missing_in_file(&self) -> Vec<SecretKind> {
+        [CredentialOrigin::Cluster, CredentialOrigin::Backup]
+            .iter()
+            .flat_map(|origin| self.with_origin(origin))
+            .collect()
+    }
+
+    pub fn file_name(&self) -> String {
+        self.file_title.clone()
+    }
+
+    /// Where these secrets come from, as text for the plan.
+    pub fn describe_sources(&self, kinds: &[SecretKind]) -> String {
+        if let [cookie, password] = kinds
+            && self.source_title(*cookie) == self.source_title(*password)
+        {
+            return format!("cookie and password from {}", self.source_title(*cookie));
+        }
+
+        let mut parts = Vec::new();
+        for &kind in kinds {
+            let noun = if kind == SecretKind::ErlangCookie { "cookie" } else { "password" };
+            parts.push(format!("{noun} from {}", self.source_title(kind)));
+        }
+        parts.join(", ")
+    }
+
+    fn source_title(&self, kind: SecretKind) -> &str {
+        match self.origin(kind) {
+            CredentialOrigin::Profile(source) => source,
+            CredentialOrigin::Backup => "the backup",
+            // An earlier step of the plan writes the secrets from other places to this file.
+            CredentialOrigin::File | CredentialOrigin::Cluster | CredentialOrigin::Generated => {
+                &self.file_title
+            }
+        }
+    }
+}
+
+/// The secrets from the profile's sources and the secrets file. mqctl's Secret in the cluster is
+/// not read.
+///
+/// # Errors
+/// A source that fails, a secrets file with mistakes, a command that the user did not approve.
+pub(crate) fn local(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
+    if profile.discovered.is_some() {
+        return of_pods(context, profile);
+    }
+
+    let beside_profile = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    let file = secrets_file::real_path(&beside_profile)?;
+    let from_file = secrets_file::read_file(&beside_profile)?;
+
+    commands::require_approval(context, profile)?;
+    resolve_all(context, profile, file, from_file, &SecretKind::BOTH)
+}
+
+/// The secrets to compare with those of the brokers. If neither the profile nor the secrets file
+/// has the password, as in a pipeline, the missing secrets come from mqctl's Secret in the cluster.
+///
+/// # Errors
+/// As `local`.
+pub(crate) fn to_compare(context: &Context, release: &Release) -> Result<ResolvedCredentials> {
+    let Release { profile, target, names } = release;
+    let mut credentials = local_to_compare(context, profile)?;
+
+    let has_password = credentials.secrets.get(SecretKind::Password).is_some()
+        || profile.credentials.password.is_some();
+    // An unreadable cluster is no error here, because the page reports it.
+    if !has_password
+        && let Ok(Some(secret)) = secret_in_cluster(&context.tools, target, &names.secret)
+    {
+        credentials.add_missing(secret, &CredentialOrigin::Cluster);
+    }
+    Ok(credentials)
+}
+
+/// The secrets for a command that also works without them. It runs no source command without
+/// approval.
+///
+/// # Errors
+/// As `local`.
+pub(crate) fn local_to_compare(
+    context: &Context,
+    profile: &Profile,
+) -> Result<ResolvedCredentials> {
+    if profile.discovered.is_some() {
+        return of_pods(context, profile);
+    }
+
+    let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    let mut from_file = secrets_file::read_file(&file)?;
+    let is_approved = commands::are_approved(context, profile);
+
+    let mut wanted = Vec::new();
+    for kind in SecretKind::BOTH {
+        match source_of(profile, kind) {
+            Some(source @ SecretSource::Command(_)) if !is_approved => {
+                from_file.remove(kind);
+                output::print_warning(format!(
+                    "the {kind} is not compared: its {source} is not approved on this computer \
+                     (--allow-commands runs it)"
+                ));
+            }
+            _ => wanted.push(kind),
+        }
+    }
+    resolve_all(context, profile, file, from_file, &wanted)
+}
+
+/// Without a profile, the pod template leads to the secrets.
+fn of_pods(context: &Context, profile: &Profile) -> Result<ResolvedCredentials> {
+    let mut credentials =
+        resolve_all(context, profile, PathBuf::new(), SecretStore::default(), &[])?;
+    credentials.add_missing(login::fetch_secrets(context, profile)?, &CredentialOrigin::Cluster);
+    Ok(credentials)
+}
+
+fn resolve_all(
+    context: &Context,
+    profile: &Profile,
+    file: PathBuf,
+    mut from_file: SecretStore,
+    wanted: &[SecretKind],
+) -> Result<ResolvedCredentials> {
+    let mut credentials = ResolvedCredentials {
+        secrets: SecretStore::default(),
+        origins: Vec::new(),
+        file_title: secrets_file::title(&file, &profile.path),
+        file,
+        in_cluster: false,
+    };
+
+    for &kind in wanted {
+        if let Some(source) = source_of(profile, kind) {
+            let secret = resolve(context, profile, kind, source)?;
+            credentials.insert(kind, secret, CredentialOrigin::Profile(source.to_string()));
+        }
+    }
+
+    credentials.secrets.values = std::mem::take(&mut from_file.values);
+    credentials.add_missing(from_file, &CredentialOrigin::File);
+    Ok(credentials)
+}
+
+/// Adds the missing secrets from mqctl's Secret in the cluster, after checking that the two sides
+/// do not differ.
+///
+/// # Errors
+/// Secrets that differ or are retired, an interrupted rotation, or volumes whose credentials were
+/// not found: exit 78, nothing changed.
+pub(crate) fn check_against_cluster(
+    mut credentials: ResolvedCredentials,
+    profile: &Profile,
+    state: &mut ClusterState,
+) -> Result<ResolvedCredentials> {
+    outdated::require_current(profile, &credentials.secrets, state)?;
+
+    if let Some(mut secret) = state.secret.take() {
+        require_no_rotation(state, profile)?;
+        require_same_secrets(&credentials, &secret, profile)?;
+
+        // The brokers do not have this password yet. They get it after they have booted.
+        if let Some(next) = secret.remove(SecretKind::NextPassword) {
+            credentials.secrets.insert(SecretKind::NextPassword, next);
+        }
+        credentials.in_cluster =
+            SecretKind::BOTH.into_iter().all(|kind| secret.get(kind).is_some());
+        credentials.add_missing(secret, &CredentialOrigin::Cluster);
+    }
+    credentials.secrets.values.add_missing(&state.secret_values);
+
+    let missing = credentials.to_generate();
+    if !missing.is_empty() && state.has_existing_data() && profile.unmanaged().is_none() {
+        return Err(not_found_error(&missing, profile, state));
+    }
+    Ok(credentials)
+}
+
+fn require_same_secrets(
+    credentials: &ResolvedCredentials,
+    cluster: &SecretStore,
+    profile: &Profile,
+) -> Result<()> {
+    let views = [compare::local(credentials, profile), compare::cluster(cluster)];
+    let wrong = compare::mismatches(&views);
+    if wrong.is_empty() {
+        return Ok(());
+    }
+
+    let are = if wrong.len() == 1 { "is" } else { "are" };
+    let message = format!(
+        "the {} {are} not what `{}` was installed with\n{}",
+        join(&wrong),
+        profile.release,
+        compare::table(&views)
+    );
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(text!["use the credentials of the cluster: ", adopt_command(profile)])
+        .hint(text!["change the cluster instead: ", rotate_command(profile, &wrong)])
+        .code(ErrorCode::CredMismatch)
+        .into())
+}
+
+fn not_found_error(
+    missing: &[SecretKind],
+    profile: &Profile,
+    state: &ClusterState,
+) -> anyhow::Error {
+    let volumes: Vec<&str> =
+        state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    let were = if missing.len() == 1 { "was" } else { "were" };
+    let message = format!(
+        "the {} for the existing volumes of `{}` ({}) {were} not found",
+        join(missing),
+        profile.release,
+        volumes.join(", ")
+    );
+
+    let file = secrets_file::secrets_file_path(&profile.path, &profile.name);
+    Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(hint_for_missing(missing, profile, state))
+        .hint(format!("or restore {} (keys erlangCookie, password; chmod 600)", file.display()))
+        .code(ErrorCode::CredUnknown)
+        .into()
+}
+
+/// Running brokers have both secrets. Without a running broker, mqctl can generate a new cookie,
+/// and also a new password if the user asks for it.
+fn hint_for_missing(missing: &[SecretKind], profile: &Profile, state: &ClusterState) -> Text {
+    let mut adopt = adopt_command(profile);
+    if state.running().next().is_some() {
+        return text!["read them from the brokers: ", adopt];
+    }
+
+    if missing.contains(&SecretKind::Password) {
+        adopt = adopt.args(["--new-password"]);
+    }
+    let nouns: Vec<String> = missing.iter().map(ToString::to_string).collect();
+    text![
+        format!("set a new {}, and keep the data: ", nouns.join(" and ")),
+        adopt,
+        ", then ",
+        mqctl!["install", profile.name],
+    ]
+}
+
+/// Checks that no broker runs with another cookie or refuses the password. Only the secrets in
+/// `kinds` count.
+///
+/// # Errors
+/// Exit 78, with a table of fingerprints; nothing changed.
+pub(crate) fn check_against_brokers(
+    credentials: &ResolvedCredentials,
+    release: &Release,
+    answers: &[BrokerAnswer],
+    kinds: &[SecretKind],
+) -> Result<()> {
+    let Release { profile, target, .. } = release;
+    let answers: Vec<_> = answers
+        .iter()
+        .filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)))
+        .collect();
+
+    let mut views = vec![compare::local(credentials, profile)];
+    views.extend(answers.iter().flat_map(|(pod, answer)| compare::pod(pod, answer)));
+    let mut wrong = compare::mismatches(&views);
+    wrong.retain(|kind| kinds.contains(kind));
+    if wrong.is_empty() {
+        return Ok(());
+    }
+
+    let differ = if wrong.len() == 1 { "differs" } else { "differ" };
+    let message = format!(
+        "the {} of `{}` {differ} from the brokers'\n{}",
+        join(&wrong),
+        profile.release,
+        compare::table(&views)
+    );
+    let failure =
+        Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::CredMismatch);
+    Err(AdviceInput { credentials, profile, target, answers }.advise(failure, &wrong).into())
+}
+
+/// Prints a warning for commands that only compare the secrets.
+pub(crate) fn warn_if_outdated(profile: &Profile, local: &SecretStore, state: &ClusterState) {
+    if let Some(Outdated { problem, hint }) = Outdated::find(profile, local, state) {
+        output::print_warning(problem);
+        output::print_hint(hint);
+    }
+}
+
+fn adopt_command(profile: &Profile) -> Command {
+    mqctl!["credentials", "adopt", profile.name]
+}
+
+/// Of two secrets the cookie comes first: with a wrong one no broker can join the cluster.
+fn rotate_command(profile: &Profile, kinds: &[SecretKind]) -> Command {
+    let rotate = mqctl!["credentials", "rotate", profile.name];
+    if kinds.contains(&SecretKind::ErlangCookie) { rotate.args(["--cookie"]) } else { rotate }
+}
+
+/// Names the secrets after a `the`: `Erlang cookie and the password`.
+fn join(kinds: &[SecretKind]) -> String {
+    kinds.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and the ")
+}
+
+/// Keeps `--reveal` from writing secrets into a log or a file by accident.
+pub(crate) fn require_terminal() -> Result<()> {
+    if std::io::stdout().is_terminal() {
+        return Ok(());
+    }
+    let message = "stdout is not a terminal, so no secret is printed";
+    Err(Failure::new(ErrorKind::Usage, message).hint("print it anyway: add --force").into())
+}

@@ -1,0 +1,106 @@
+//! Finds retired secrets in the secrets file and in the profile's sources.
+
+use std::path::Path;
+
+use super::source::source_of;
+use super::{adopt_command, join};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::live::state::ClusterState;
+use crate::profile::{Profile, SecretSource};
+use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::secrets_file::secrets_file_path;
+use crate::text::{Command, Text, mqctl, text};
+
+/// A secrets file or a source that still has a retired secret.
+pub(crate) struct Outdated {
+    /// A sentence that names the place and the secret.
+    pub(crate) problem: String,
+    /// What updates the place.
+    pub(crate) hint: Text,
+}
+
+impl Outdated {
+    /// Returns `None` during an interrupted rotation, because finishing it updates the secrets
+    /// file.
+    pub(crate) fn find(
+        profile: &Profile,
+        local: &SecretStore,
+        state: &ClusterState,
+    ) -> Option<Self> {
+        if state.secret_annotations.rotation.is_some() {
+            return None;
+        }
+
+        let retired: Vec<SecretKind> = SecretKind::BOTH
+            .into_iter()
+            .filter(|&kind| local.get(kind).is_some_and(|secret| state.retired.contains(secret)))
+            .collect();
+        if retired.is_empty() {
+            return None;
+        }
+
+        for &kind in &retired {
+            if let Some(source) = source_of(profile, kind) {
+                return Some(Self::in_source(source, kind, profile, state));
+            }
+        }
+        Some(Self::in_file(&retired, profile, state))
+    }
+
+    fn in_source(
+        source: &SecretSource,
+        kind: SecretKind,
+        profile: &Profile,
+        state: &ClusterState,
+    ) -> Self {
+        let hint = if state.secret.is_some() {
+            let show = mqctl!["credentials", "show", profile.name, "--reveal"];
+            text![format!("store the current {kind} there; to see it: "), show]
+        } else if state.has_existing_data() {
+            format!("store the current {kind} there").into()
+        } else {
+            format!("store a new {kind} there").into()
+        };
+
+        Self { problem: format!("{source} is outdated: its {kind} was retired"), hint }
+    }
+
+    fn in_file(retired: &[SecretKind], profile: &Profile, state: &ClusterState) -> Self {
+        let file = secrets_file_path(&profile.path, &profile.name);
+        let were = if retired.len() == 1 { "was" } else { "were" };
+        let problem =
+            format!("{} is outdated: the {} in it {were} retired", file.display(), join(retired));
+
+        let hint = if state.secret.is_some() || state.has_existing_data() {
+            text!["update it: ", adopt_command(profile)]
+        } else {
+            set_aside(&file, &profile.name)
+        };
+        Self { problem, hint }
+    }
+}
+
+/// The hint after a purge, when the cluster has no secrets that could update the file.
+fn set_aside(file: &Path, profile: &str) -> Text {
+    let copy = file.with_file_name(format!("retired.{profile}.secrets.yaml"));
+    let rename = Command::new(["mv"]).path(file).path(&copy);
+    text!["set it aside, so that mqctl generates new secrets: ", rename]
+}
+
+/// Refuses to work with a retired secret, because the command could make it valid again.
+///
+/// # Errors
+/// Exit 78, nothing changed.
+pub(crate) fn require_current(
+    profile: &Profile,
+    local: &SecretStore,
+    state: &ClusterState,
+) -> Result<(), Failure> {
+    let Some(Outdated { problem, hint }) = Outdated::find(profile, local, state) else {
+        return Ok(());
+    };
+    Err(Failure::before_changes(ErrorKind::Mismatch, problem)
+        .hint(hint)
+        .code(ErrorCode::CredMismatch))
+}

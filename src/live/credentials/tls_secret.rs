@@ -1,0 +1,181 @@
+//! The public content of a Secret with a certificate, and its problems.
+
+use crate::kube::objects::SecretObject;
+use crate::live::state::ClusterState;
+use crate::profile::Profile;
+use crate::system::certificate::Certificate;
+use crate::system::timestamp::Timestamp;
+use crate::text::{Text, mqctl};
+
+#[derive(Debug)]
+pub struct TlsSecret {
+    pub(crate) name: String,
+    /// The certificates in `tls.crt`, the brokers' own first. It is empty if they cannot be read.
+    pub(crate) chain: Vec<Certificate>,
+    /// The certificates in `ca.crt`.
+    pub(crate) authorities: Vec<Certificate>,
+    /// The text of `ca.crt`, for clients. It is `None` if it contains a private key too.
+    pub(crate) authorities_pem: Option<String>,
+    has_key: bool,
+}
+
+/// A reason why clients refuse a certificate, now or soon.
+pub(crate) struct CertificateProblem {
+    pub(crate) message: String,
+    pub(crate) evidence: String,
+    pub(crate) fix: Text,
+    pub(crate) affects_all_clients: bool,
+}
+
+impl ClusterState {
+    pub(crate) fn tls_secret(&self, name: &str) -> Option<&TlsSecret> {
+        self.tls_secrets.iter().find(|secret| secret.name == name)
+    }
+}
+
+impl TlsSecret {
+    pub(crate) fn from_secret(secret: &SecretObject) -> Self {
+        let certificates_in = |key| {
+            let pem = secret.decode(key)?;
+            Certificate::parse_pem(pem.reveal())
+        };
+        Self {
+            name: secret.metadata.name.clone(),
+            chain: certificates_in("tls.crt").unwrap_or_default(),
+            authorities: certificates_in("ca.crt").unwrap_or_default(),
+            authorities_pem: secret
+                .decode("ca.crt")
+                .filter(|pem| !pem.reveal().contains("PRIVATE KEY"))
+                .map(|pem| format!("{}\n", pem.reveal())),
+            has_key: secret.data.get("tls.key").is_some_and(|key| !key.is_empty()),
+        }
+    }
+
+    /// Why brokers cannot start or cannot connect to each other with this Secret. The text follows
+    /// its name.
+    pub(crate) fn defect(&self, profile: &Profile, now: Timestamp) -> Option<String> {
+        let Some(own) = self.chain.first() else {
+            return Some("has no certificate in `tls.crt`".to_owned());
+        };
+        if !self.has_key {
+            return Some("has no `tls.key`".to_owned());
+        }
+        if !profile.has_tls_between_nodes() {
+            return None;
+        }
+
+        let reaches_authority =
+            self.chain.iter().any(|certificate| has_issuer(certificate, &self.authorities));
+        let missing = if !self.authorities.iter().any(Certificate::is_self_signed) {
+            "the root certificate in `ca.crt`"
+        } else if own.is_self_signed() || !reaches_authority {
+            "a chain from the certificate to a separate authority in `ca.crt`"
+        } else if !own.names.contains(&profile.service_host()) {
+            &format!("the name {} in its certificate", profile.service_host())
+        } else if !own.allows_client_auth {
+            "the usage `client auth` in its certificate"
+        } else if own.not_after < now {
+            "a certificate that has not expired"
+        } else {
+            return None;
+        };
+        Some(format!("lacks {missing}, which `tls.betweenNodes` needs"))
+    }
+
+    pub(crate) fn problems(&self, profile: &Profile, now: Timestamp) -> Vec<CertificateProblem> {
+        [self.expiry(profile, now), self.wrong_name(profile), self.missing_chain()]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// How the user gets a new certificate.
+    pub(crate) fn renewal(&self, profile: &Profile) -> Text {
+        if profile.certificate.is_generated {
+            return mqctl!["credentials", "rotate", profile.name, "--certificate"].into();
+        }
+        format!("put a new certificate into Secret {}; the brokers need no restart", self.name)
+            .into()
+    }
+
+    /// Checks the brokers' certificate and its issuers. `ca.crt` may also contain old and unrelated
+    /// certificates.
+    fn expiry(&self, profile: &Profile, now: Timestamp) -> Option<CertificateProblem> {
+        let last = self.chain.last()?;
+        let root = self
+            .authorities
+            .iter()
+            .filter(|authority| last.is_issued_by(authority))
+            .max_by_key(|authority| authority.not_after);
+        let due = self
+            .chain
+            .iter()
+            .chain(root)
+            .filter(|certificate| certificate.needs_renewal(now))
+            .min_by_key(|certificate| certificate.not_after)?;
+
+        let (subject, fix) = if due.fingerprint == self.chain[0].fingerprint {
+            ("the certificate", self.renewal(profile))
+        } else {
+            ("an issuer of the certificate", "replace the issuer, then the certificate".into())
+        };
+        let has_expired = due.not_after < now;
+        let expires = if has_expired { "has expired" } else { "expires soon" };
+
+        Some(CertificateProblem {
+            message: format!("{subject} in Secret `{}` {expires}", self.name),
+            evidence: format!("valid until {}", due.not_after),
+            fix,
+            affects_all_clients: has_expired,
+        })
+    }
+
+    /// Checks the names in `tls.names`, or else that of the Service. A public authority cannot sign
+    /// the latter.
+    fn wrong_name(&self, profile: &Profile) -> Option<CertificateProblem> {
+        let own = self.chain.first()?;
+        let service = profile.service_host();
+        let is_for_service =
+            own.is_for(&service) || own.is_for(&format!("{service}.{}", profile.cluster_domain()));
+        let missing = match &profile.certificate.names[..] {
+            [] if !is_for_service => &service,
+            names => names.iter().find(|name| !own.is_for(name))?,
+        };
+
+        let names = if own.names.is_empty() { "none".to_owned() } else { own.names.join(", ") };
+        Some(CertificateProblem {
+            message: format!(
+                "the certificate in Secret `{}` does not match the name {missing}",
+                self.name
+            ),
+            evidence: format!("subject alternative names: {names}"),
+            fix: if profile.certificate.is_generated {
+                self.renewal(profile)
+            } else {
+                "add the name to the certificate, or list the names that clients use in `tls.names`"
+                    .into()
+            },
+            affects_all_clients: false,
+        })
+    }
+
+    fn missing_chain(&self) -> Option<CertificateProblem> {
+        let own = self.chain.first()?;
+        if has_issuer(own, &self.chain) || has_issuer(own, &self.authorities) {
+            return None;
+        }
+
+        let fix = "append the intermediate certificates to tls.crt; if the root is the issuer, \
+                   add it as ca.crt";
+        Some(CertificateProblem {
+            message: format!("the certificate in Secret `{}` has no chain", self.name),
+            evidence: "neither tls.crt nor ca.crt contains its issuer".to_owned(),
+            fix: fix.into(),
+            affects_all_clients: false,
+        })
+    }
+}
+
+fn has_issuer(certificate: &Certificate, candidates: &[Certificate]) -> bool {
+    candidates.iter().any(|candidate| certificate.is_issued_by(candidate))
+}

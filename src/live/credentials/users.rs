@@ -1,0 +1,188 @@
+//! The passwords of the profile's `users`, and what the brokers report about these users.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use super::generated_passwords::GeneratedPasswords;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, SecretObject};
+use crate::kube::target::Target;
+use crate::live::state::{ClusterState, Existence};
+use crate::profile::Release;
+use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords, UserReport};
+use crate::rabbitmq::{broker, well_known_passwords};
+use crate::system::process::CommandRunner;
+use crate::system::secret::{MIN_SECRET_LENGTH, Secret, SecretKind, SecretStore, placeholder};
+use crate::text::Command;
+
+#[derive(Debug)]
+pub struct UserState {
+    /// `None` if a Secret is not usable during an outage. The plan leaves the users as they are
+    /// then.
+    pub(crate) passwords: Option<Arc<Passwords>>,
+    pub(crate) generated: GeneratedPasswords,
+    /// The answer of a broker, or why no broker answered.
+    pub(crate) report: Result<UserReport, String>,
+}
+
+/// Reads all Secrets with one call, and asks one broker. Returns `None` without any call if the
+/// profile has no users.
+///
+/// # Errors
+/// A Secret cannot be read or has no usable password. That is no error during an outage, which the
+/// change may repair.
+pub(crate) fn fetch(
+    tools: &CommandRunner,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<Option<UserState>> {
+    let desired = &release.profile.users;
+    if desired.is_empty() {
+        return Ok(None);
+    }
+
+    let generated = GeneratedPasswords::resolve(&release.profile, state)?;
+    let passwords = match fetch_passwords(tools, release, state.namespace, &generated) {
+        Ok(passwords) => Arc::new(passwords),
+        Err(error) if state.is_outage() => {
+            let reason = error.downcast::<Failure>()?.message;
+            return Ok(Some(UserState { passwords: None, generated, report: Err(reason) }));
+        }
+        Err(error) => return Err(error),
+    };
+
+    let report = match state.ready().next() {
+        Some(pod) => {
+            let reply =
+                tools.run(&users::query(pod, desired, &passwords), &SecretStore::default())?;
+            broker::read(&reply)
+        }
+        None if state.has_existing_data() => Err("no broker is ready".to_owned()),
+        // A new release starts without users, and with the default virtual host.
+        None => Ok(UserReport { vhosts: vec!["/".to_owned()], ..UserReport::default() }),
+    };
+    Ok(Some(UserState { passwords: Some(passwords), generated, report }))
+}
+
+pub(crate) fn fetch_passwords(
+    tools: &CommandRunner,
+    release: &Release,
+    namespace: Existence,
+    generated: &GeneratedPasswords,
+) -> Result<Passwords> {
+    let Release { profile, target, .. } = release;
+    let secrets = fetch_secrets(tools, release)?;
+
+    let mut by_user = BTreeMap::new();
+    for user in &profile.users {
+        let PasswordSource::Secret { name, key } = &user.password else {
+            by_user.insert(user.name.clone(), generated_password(user, generated)?);
+            continue;
+        };
+
+        let Some(secret) = secrets.iter().find(|secret| secret.metadata.name == *name) else {
+            return Err(missing_secret(user, name, key, target, namespace).into());
+        };
+        let password = usable_password(user, secret, key).map_err(|problem| {
+            refusal(user, name, &problem).hint(target.kubectl(&["edit", "secret", name]))
+        })?;
+        by_user.insert(user.name.clone(), password);
+    }
+    Ok(Passwords { target: target.clone(), by_user })
+}
+
+fn fetch_secrets(tools: &CommandRunner, release: &Release) -> Result<Vec<SecretObject>> {
+    let names = release.profile.users.iter().filter_map(ApplicationUser::secret);
+    let names: BTreeSet<String> = names.map(|name| format!("secret/{name}")).collect();
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let names = Vec::from_iter(names);
+    let get = kubectl::get(&release.target, &names);
+    let reply = tools.run(&get, &SecretStore::default())?;
+    if !reply.success() || !kubectl::is_whole(&reply) {
+        return Err(kubectl::from_output("kubectl get secret", &reply).into());
+    }
+
+    let mut secrets = objects::read_all(&reply)?;
+    for restored in names.iter().filter_map(|name| release.profile.restored.get(name)) {
+        secrets.push(objects::read(restored)?);
+    }
+    Ok(secrets)
+}
+
+/// Checks the password like any other, because a person may have edited it.
+fn generated_password(
+    user: &ApplicationUser,
+    generated: &GeneratedPasswords,
+) -> Result<Secret, Failure> {
+    let password = generated.get(&user.name).ok_or_else(|| "it is empty".to_owned());
+    password.and_then(|password| check_password(user, password)).map_err(|why| {
+        let text = format!("`users`: the stored password of `{}` is not usable: {why}", user.name);
+        Failure::before_changes(ErrorKind::Mismatch, text)
+    })
+}
+
+fn refusal(user: &ApplicationUser, secret: &str, problem: &str) -> Failure {
+    let text = format!("`users`: Secret `{secret}` of user `{}` {problem}", user.name);
+    Failure::before_changes(ErrorKind::Mismatch, text)
+}
+
+fn missing_secret(
+    user: &ApplicationUser,
+    secret: &str,
+    key: &str,
+    target: &Target,
+    namespace: Existence,
+) -> Failure {
+    let mut failure =
+        refusal(user, secret, &format!("does not exist in namespace `{}`", target.namespace));
+    if namespace == Existence::Missing {
+        failure = failure.hint(target.kubectl(&["create", "namespace", &target.namespace]));
+    }
+
+    let from_stdin = format!("--from-file={key}=/dev/stdin");
+    let create = target.kubectl(&["create", "secret", "generic", secret, &from_stdin]);
+    let generate = Command::new(["openssl", "rand", "-hex", "16"]).unquoted(r"| tr -d '\n' |");
+    failure.hint(generate.unquoted(create))
+}
+
+/// # Errors
+/// The problem, as a text that follows the name of the Secret.
+fn usable_password(
+    user: &ApplicationUser,
+    secret: &SecretObject,
+    key: &str,
+) -> Result<Secret, String> {
+    let data = secret.data.get(key).ok_or_else(|| format!("has no key `{key}`"))?;
+    let unusable = |why: &str| Err(format!("has no usable password in `{key}`: {why}"));
+    let Some(password) = secret.decode(key) else { return unusable("it is empty or not UTF-8") };
+
+    // Decoding removes a final line break, but an application that reads the Secret would send it.
+    if *password.to_base64() != *data {
+        return unusable("it ends with a line break");
+    }
+    check_password(user, password).or_else(|why| unusable(&why))
+}
+
+fn check_password(user: &ApplicationUser, password: Secret) -> Result<Secret, String> {
+    if let Some(why) = password.validation_error(SecretKind::Password) {
+        return Err(why.to_owned());
+    }
+    if placeholder::source_instead(password.reveal()).is_some() {
+        return Err("it is a reference or a variable that was not replaced".to_owned());
+    }
+
+    let mut guesses = well_known_passwords::DEFAULTS.into_iter().chain([user.name.as_str()]);
+    if guesses.any(|guess| guess.eq_ignore_ascii_case(password.reveal())) {
+        return Err("it is the user name or a well-known default".to_owned());
+    }
+    if password.is_short() && user.tags.iter().any(|tag| tag == "administrator") {
+        return Err(format!("an administrator needs at least {MIN_SECRET_LENGTH} characters"));
+    }
+    Ok(password)
+}

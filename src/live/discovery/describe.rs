@@ -1,0 +1,150 @@
+//! Reads the names, the paths and the number of brokers from the objects of one workload.
+
+use anyhow::{Context as _, Result, bail, ensure};
+use serde_json::Value;
+
+use super::{Workload, login};
+use crate::chart::RenderedNames;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::pod::Pod;
+use crate::kube::target::{INSTANCE, Target};
+use crate::kube::{kubectl, objects};
+use crate::live::state::pod::image_parts;
+use crate::live::{MAX_BROKERS, require_plausible_size};
+use crate::profile::discovered::Discovered;
+use crate::profile::{Profile, Release, draft};
+use crate::system::secret::SecretStore;
+
+/// # Errors
+/// The Services and volume claims cannot be read, or [`Workload::to_profile`] refuses the workload.
+pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release> {
+    let target = Target {
+        namespace: workload.namespace.clone(),
+        stateful_set: workload.set.metadata.name.clone(),
+        ..context.target(&draft::default_profile()?)?
+    };
+    require_plausible_size(&target, workload.set.spec.replicas.unwrap_or(1))?;
+
+    let pods = if workload.is_deployment { ",pods" } else { "" };
+    let calls = [
+        kubectl::list_all(&target, &format!("services,persistentvolumeclaims{pods}")),
+        login::call(&target, &workload.set.spec.template.spec, &workload.own_secret()),
+    ];
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+    if !kubectl::is_whole_list(&replies[0]) {
+        return Err(kubectl::from_output("kubectl get", &replies[0]).into());
+    }
+
+    let profile =
+        workload.to_profile(&kubectl::items(&replies[0]), &kubectl::items(&replies[1]))?;
+    context.release(Profile { name: workload.argument(context), ..profile })
+}
+
+impl Workload {
+    /// `objects` are the Services, volume claims and pods of the namespace. `sources` are the
+    /// Secrets and ConfigMaps that the pods use.
+    ///
+    /// # Errors
+    /// A name, a path or the number of brokers is invalid, or a Deployment has several brokers.
+    pub fn to_profile(&self, objects: &[Value], sources: &[Value]) -> Result<Profile> {
+        let discovered = discover(self, objects, sources)?;
+        if let Some(field) = discovered.invalid_field() {
+            bail!("`{}` has an invalid {field}", self.title());
+        }
+        discovered.into_profile()
+    }
+
+    fn own_secret(&self) -> String {
+        format!("{}-mqctl-credentials", self.release)
+    }
+}
+
+fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result<Discovered> {
+    let Workload { set, release, namespace, .. } = workload;
+    let pod = &set.spec.template.spec;
+    let broker = set.broker_container().context("no container runs RabbitMQ")?;
+    let own_secret = workload.own_secret();
+
+    let mut names = RenderedNames::from_stateful_set(set, broker, objects, release, &own_secret);
+    // The copy that a recovery has saved is Parallel, but the source of the release may not be.
+    names.parallel &= !workload.is_saved;
+    // A Service may select pods by nothing but `app: NAME`, so mqctl's objects must not get that.
+    if !workload.has_helm_release {
+        INSTANCE.clone_into(&mut names.release_label);
+    }
+
+    let image = broker.image.as_deref().unwrap_or_default();
+    let (repository, tag) = image_parts(image).unwrap_or((image, "latest"));
+    let has_own_secret = sources.iter().any(|object| objects::name(object) == own_secret);
+    let replicas = usual_replicas(workload, &names, objects);
+    ensure!(replicas <= MAX_BROKERS, "`{release}` has more than {MAX_BROKERS} brokers");
+    let mount = broker.volume_mounts.iter().find(|mount| mount.path() == names.volume);
+    let claim = mount.and_then(|mount| pod.volume(mount)?.claim()).filter(|_| {
+        replicas == 1 && !set.spec.claim_names().contains(&names.claim_template.as_str())
+    });
+
+    Ok(Discovered {
+        release: release.clone(),
+        namespace: namespace.clone(),
+        chart: workload.chart().map(str::to_owned),
+        has_helm_release: workload.has_helm_release,
+        has_operator: workload.has_operator,
+        is_managed: has_own_secret || pod.uses_secret(&own_secret),
+        repository: repository.to_owned(),
+        tag: tag.to_owned(),
+        replicas,
+        username: login::read(pod, &broker.name, sources).username,
+        pod_of_deployment: pod_of_deployment(workload, objects)?,
+        is_scaled_to_zero: set.spec.replicas == Some(0),
+        single_claim: claim.map(str::to_owned),
+        pod: pod.clone(),
+        names,
+    })
+}
+
+/// People scale a StatefulSet to one pod or none during an outage, and a recovery must not overlook
+/// the volume with the newest data. So each volume counts as a broker then. Beside a larger
+/// StatefulSet, further volumes are those that an earlier scale-down has left.
+fn usual_replicas(workload: &Workload, names: &RenderedNames, objects: &[Value]) -> u32 {
+    let requested = workload.set.spec.replicas.unwrap_or(1);
+    let is_usual = requested > 1 || (requested == 1 && workload.set.status.ready_replicas > 0);
+    let saved = workload.saved_replicas.filter(|replicas| *replicas <= MAX_BROKERS);
+    if let Some(replicas) = saved.or(is_usual.then_some(requested)) {
+        return replicas.max(1);
+    }
+
+    let prefix = format!("{}-{}-", names.claim_template, names.stateful_set);
+    let ordinals = objects
+        .iter()
+        .filter(|object| objects::kind(object) == "PersistentVolumeClaim")
+        .filter_map(|claim| objects::name(claim).strip_prefix(&prefix)?.parse::<u32>().ok())
+        .filter(|ordinal| *ordinal < MAX_BROKERS);
+    ordinals.map(|ordinal| ordinal + 1).fold(requested.max(1), u32::max)
+}
+
+/// The newest pod, or a name that no pod has.
+fn pod_of_deployment(workload: &Workload, objects: &[Value]) -> Result<Option<String>, Failure> {
+    if !workload.is_deployment {
+        return Ok(None);
+    }
+    let name = &workload.set.metadata.name;
+    if let Some(replicas @ 2..) = workload.set.spec.replicas {
+        let message = format!(
+            "Deployment `{name}` has {replicas} brokers, which get new names at each start; mqctl \
+             examines a Deployment only if it has one broker"
+        );
+        return Err(Failure::new(ErrorKind::Mismatch, message));
+    }
+
+    let selector = &workload.set.spec.selector.match_labels;
+    let newest = objects
+        .iter()
+        .filter(|object| objects::kind(object) == "Pod")
+        .filter_map(|object| Some(objects::read::<Pod>(object).ok()?.metadata))
+        .filter(|pod| pod.name.starts_with(name))
+        .filter(|pod| selector.iter().all(|(key, value)| pod.label(key) == Some(value)))
+        .max_by_key(|pod| pod.creation_timestamp.clone());
+    Ok(Some(newest.map_or_else(|| format!("{name}-0"), |pod| pod.name)))
+}

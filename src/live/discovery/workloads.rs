@@ -1,0 +1,256 @@
+//! Lists the StatefulSets and Deployments that run RabbitMQ.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use serde_json::Value;
+
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{self, rabbitmq_cluster};
+use crate::kube::target::Target;
+use crate::live::failed_read::FailedRead;
+use crate::live::journal::{Journal, StoredJournal};
+use crate::live::ownership;
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::secret::SecretStore;
+use crate::system::units::{is_dns_label, is_dns_name};
+
+/// A StatefulSet or a Deployment that runs RabbitMQ.
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
+pub struct Workload {
+    /// The name of the RabbitmqCluster or the Helm release, or else of the workload itself.
+    pub(crate) release: String,
+    pub(crate) namespace: String,
+    pub(crate) has_helm_release: bool,
+    pub(crate) has_operator: bool,
+    pub(crate) is_deployment: bool,
+    /// A Deployment has the same fields, as far as mqctl reads them.
+    pub(crate) set: StatefulSet,
+    /// An unfinished operation has saved the StatefulSet, and may have changed or deleted it.
+    pub(super) is_saved: bool,
+    /// The number of brokers that a stop or a recovery has saved.
+    pub(super) saved_replicas: Option<u32>,
+}
+
+impl Workload {
+    fn read(object: &Value, namespace: &Value, is_deployment: bool) -> Option<Self> {
+        let set: StatefulSet = objects::read(object).ok()?;
+        set.broker_container()?;
+        let metadata = &set.metadata;
+
+        // Kubernetes has validated neither a saved copy nor any annotation, and these names end up
+        // in commands.
+        let namespace = namespace.as_str().filter(|namespace| is_dns_label(namespace))?;
+        if !is_dns_name(&metadata.name) {
+            return None;
+        }
+
+        // Before version 3.2, Helm set no annotation. Its label is also on what Argo CD renders, so
+        // it gives the name, but proves no Helm release.
+        let of_helm = ownership::release_of(object).filter(|name| is_dns_name(name));
+        let of_old_helm = metadata
+            .label("heritage")
+            .and(metadata.label("release"))
+            .filter(|name| is_dns_name(name));
+        let has_operator = metadata.is_owned_by(rabbitmq_cluster::KIND);
+        let of_operator = metadata.name.strip_suffix("-server").filter(|_| has_operator);
+        let release = of_operator.or(of_helm).or(of_old_helm).unwrap_or(&metadata.name);
+
+        Some(Self {
+            release: release.to_owned(),
+            namespace: namespace.to_owned(),
+            has_helm_release: of_helm == Some(release),
+            has_operator,
+            is_deployment,
+            is_saved: false,
+            saved_replicas: None,
+            set,
+        })
+    }
+
+    /// Reads the StatefulSet that an operation has saved before it deleted it.
+    fn read_saved(journal: &FoundJournal) -> Option<Self> {
+        let saved = journal.content.stateful_set()?.manifest();
+        let mut workload = Self::read(saved, &journal.namespace.as_str().into(), false)?;
+
+        // A journal speaks only for its own release. See `separate_namesakes` for the second case.
+        if workload.release != journal.release {
+            if workload.set.metadata.name != journal.release {
+                return None;
+            }
+            workload.release.clone_from(&journal.release);
+            workload.has_helm_release = false;
+        }
+        Some(workload)
+    }
+
+    /// Adds what the journal knows about the usual number of brokers.
+    fn add_journal(&mut self, journals: &[FoundJournal]) {
+        let mut own = journals.iter().filter(|journal| journal.namespace == self.namespace);
+        let Some(journal) = own.find(|journal| journal.release == self.release) else { return };
+
+        if let Some(saved) = journal.content.stateful_set() {
+            self.is_saved = true;
+            self.saved_replicas = objects::read::<StatefulSet>(saved.manifest())
+                .map_or(None, |set| set.spec.replicas);
+        } else if let Some(stop) = &journal.content.stop
+            && stop.applies_to(self.set.spec.replicas.unwrap_or(0), self.set.metadata.generation)
+        {
+            self.saved_replicas = Some(stop.replicas);
+        }
+    }
+
+    /// `NAMESPACE/NAME`
+    pub(crate) fn title(&self) -> String {
+        format!("{}/{}", self.namespace, self.release.escape_debug())
+    }
+
+    /// The chart and its version, such as `rabbitmq-16.0.16`.
+    pub(crate) fn chart(&self) -> Option<&str> {
+        self.set.metadata.label("helm.sh/chart").or(self.set.metadata.label("chart"))
+    }
+
+    fn identity(&self) -> (String, String, bool) {
+        (self.namespace.clone(), self.set.metadata.name.clone(), self.is_deployment)
+    }
+}
+
+/// A valid journal in the list of ConfigMaps.
+struct FoundJournal {
+    namespace: String,
+    release: String,
+    content: Journal,
+}
+
+impl FoundJournal {
+    fn read(config_map: &Value) -> Option<Self> {
+        Some(Self {
+            namespace: config_map["metadata"]["namespace"].as_str()?.to_owned(),
+            release: objects::name(config_map).strip_suffix("-mqctl-journal")?.to_owned(),
+            content: StoredJournal::read(config_map).content()?.clone(),
+        })
+    }
+}
+
+pub struct Workloads {
+    /// Sorted by namespace and name.
+    pub(crate) all: Vec<Workload>,
+    pub(super) target: Target,
+    /// `None` stands for all namespaces.
+    namespace: Option<String>,
+    /// The user may not read all namespaces, so only that of the kube context was read.
+    pub(crate) is_restricted: bool,
+}
+
+impl Workloads {
+    pub(crate) fn fetch(
+        context: &Context,
+        target: &Target,
+        namespace: Option<&str>,
+    ) -> Result<Self> {
+        let is_raw = context.kubeconfig().allows_raw_paths(target.context_name());
+        let calls = Self::calls(target, namespace, is_raw);
+        let replies = context.tools.run_all(&calls, &SecretStore::default());
+        let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+        context.stop_if_interrupted()?;
+
+        if !replies[0].success() {
+            let failure = kubectl::from_output("kubectl get statefulsets", &replies[0]);
+            if failure.kind != ErrorKind::PermissionDenied || namespace.is_some() {
+                return Err(failure.into());
+            }
+            let own = context.kubeconfig().namespace(target.context_name());
+            return Ok(Self { is_restricted: true, ..Self::fetch(context, target, Some(own))? });
+        }
+        let all = Self::parse(&replies).map_err(|FailedRead { read, reason, .. }| {
+            Failure::new(ErrorKind::Unreachable, format!("`{read}`: {reason}"))
+        })?;
+        let namespace = namespace.map(str::to_owned);
+        Ok(Self { all, target: target.clone(), namespace, is_restricted: false })
+    }
+
+    pub(crate) fn calls(
+        target: &Target,
+        namespace: Option<&str>,
+        is_raw: bool,
+    ) -> [CommandSpec; 3] {
+        let notes = ["configmaps", "--selector", "app.kubernetes.io/managed-by=mqctl"];
+        [
+            kubectl::list_many(target, namespace, ("/apis/apps/v1", "statefulsets"), is_raw),
+            kubectl::list_many(target, namespace, ("/apis/apps/v1", "deployments"), is_raw),
+            kubectl::list_in(target, namespace, &notes),
+        ]
+    }
+
+    /// Parses the replies to `Self::calls`. Only the StatefulSets need a permission.
+    pub fn parse(replies: &[CommandOutput]) -> Result<Vec<Workload>, FailedRead> {
+        for (kind, reply) in ["statefulsets", "deployments", "configmaps"].iter().zip(replies) {
+            let is_refused = kubectl::kind_of(&reply.stderr) == ErrorKind::PermissionDenied;
+            if !kubectl::is_whole_list(reply) && (*kind == "statefulsets" || !is_refused) {
+                return Err(FailedRead::from_reply(&format!("kubectl get {kind}"), reply));
+            }
+        }
+
+        let mut all = Vec::new();
+        let mut taken = BTreeSet::new();
+        for (reply, is_deployment) in replies.iter().zip([false, true]) {
+            for object in kubectl::items(reply) {
+                let namespace = &object["metadata"]["namespace"];
+                all.extend(Workload::read(&object, namespace, is_deployment));
+
+                let namespace = namespace.as_str().unwrap_or_default().to_owned();
+                taken.insert((namespace, objects::name(&object).to_owned(), is_deployment));
+            }
+        }
+        all.sort_by_key(Workload::identity);
+        separate_namesakes(&mut all);
+
+        // Anyone may have written a saved copy. It must neither pass for another application's
+        // StatefulSet, nor take the name of a real release.
+        let journals: Vec<_> =
+            kubectl::items(&replies[2]).iter().filter_map(FoundJournal::read).collect();
+        for saved in journals.iter().filter_map(Workload::read_saved) {
+            let has_free_title = all.iter().all(|other| other.title() != saved.title());
+            if has_free_title && taken.insert(saved.identity()) {
+                all.push(saved);
+            }
+        }
+
+        all.sort_by_key(Workload::identity);
+        for workload in &mut all {
+            workload.add_journal(&journals);
+        }
+        Ok(all)
+    }
+
+    /// The workloads that have this name, or whose release has it. All without a name.
+    pub(crate) fn named(&self, name: Option<&str>) -> Vec<&Workload> {
+        let has_name = |workload: &&Workload| {
+            name.is_none_or(|name| workload.release == name || workload.set.metadata.name == name)
+        };
+        self.all.iter().filter(has_name).collect()
+    }
+
+    /// Where mqctl has looked, for a sentence.
+    pub(crate) fn scope(&self) -> String {
+        match &self.namespace {
+            Some(namespace) => format!("namespace `{namespace}`"),
+            None => format!("kube context `{}`", self.target.context_name()),
+        }
+    }
+}
+
+/// A wrapper chart may contain several clusters. They must not share a Lease or saved evidence, so
+/// each counts as a release of its own.
+fn separate_namesakes(workloads: &mut [Workload]) {
+    let titles: Vec<String> = workloads.iter().map(Workload::title).collect();
+    for (workload, title) in workloads.iter_mut().zip(&titles) {
+        if titles.iter().filter(|other| *other == title).count() > 1 {
+            workload.release.clone_from(&workload.set.metadata.name);
+            workload.has_helm_release = false;
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The journal of a release: the operation in progress, the data that it needs after an
+//! interruption, and the history. It's stored in a ConfigMap that outlives the release.
+//!
+//! Anyone who may write ConfigMaps in the namespace can forge a journal. [`StoredJournal`] validates
+//! it when it is read, and `verify` checks the parts that must agree with other objects.
+
+use serde::{Deserialize, Serialize};
+
+use super::MAX_BROKERS;
+use super::state::backup::BackupNote;
+use crate::context::operation::OperationKind;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::is_dns_name;
+
+pub use history::{Change, Entry, Outcome};
+pub use operation::{Migration, Operation, Rebuild, ReplacedRelease, Restore, RestoreStage, Stop};
+pub use recovery::{RecoveryInProgress, TimedOutStrategy};
+pub use saved_stateful_set::SavedStatefulSet;
+pub use stored::{Problem, StoredJournal};
+pub(crate) use verify::verify;
+
+mod history;
+mod operation;
+pub mod recovery;
+mod saved_stateful_set;
+mod stored;
+mod verify;
+
+/// The content of the journal. A change of its fields needs a new `FORMAT` in `stored.rs`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct Journal {
+    /// The operation that has begun and not ended.
+    pub operation: Option<Operation>,
+    /// A recovery has its own field, because it may run in the middle of another operation.
+    pub recovery: Option<RecoveryInProgress>,
+    /// The StatefulSet that an operation has deleted for a while.
+    pub saved_stateful_set: Option<SavedStatefulSet>,
+    /// The number of brokers before a shutdown other than `mqctl stop`. The volumes don't tell,
+    /// because `scale` keeps those of the brokers that it removes.
+    pub size_before_shutdown: Option<u32>,
+    /// The UIDs of pods that still have to restart for a changed configuration.
+    pub outdated_pods: Vec<String>,
+    /// The chart's own Secrets, which are deleted once every pod has been replaced.
+    pub replaced_secrets: Vec<String>,
+
+    /// Set from `mqctl stop` until the next start.
+    pub stop: Option<Stop>,
+    /// Set while the messages are being moved to another release, and afterwards.
+    pub migration: Option<Migration>,
+    /// Set while the volumes from before a restore are kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<ReplacedRelease>,
+    pub timed_out_strategy: Option<TimedOutStrategy>,
+    /// The last backup that was made or restored.
+    pub last_backup: Option<BackupNote>,
+    /// Set when a backup starts, and cleared once it is complete.
+    pub failed_backup: Option<Timestamp>,
+
+    /// The oldest entry comes first.
+    pub history: Vec<Entry>,
+}
+
+impl Journal {
+    pub(crate) fn operation_kind(&self) -> Option<OperationKind> {
+        self.operation.as_ref().map(Operation::kind)
+    }
+
+    /// The rebuild that hasn't imported its definitions yet.
+    pub(crate) fn rebuild(&self) -> Option<&Rebuild> {
+        match &self.operation {
+            Some(Operation::Rebuild(rebuild)) => Some(rebuild),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn restore(&self) -> Option<&Restore> {
+        match &self.operation {
+            Some(Operation::Restore(restore)) => Some(restore),
+            _ => None,
+        }
+    }
+
+    /// The StatefulSet as it has to be when the unfinished operations have ended, if they have
+    /// saved it.
+    pub(crate) fn stateful_set(&self) -> Option<&SavedStatefulSet> {
+        let of_recovery = self.recovery.as_ref().map(|recovery| &recovery.stateful_set);
+        of_recovery.or(self.saved_stateful_set.as_ref())
+    }
+
+    fn stateful_sets(&self) -> impl Iterator<Item = &SavedStatefulSet> {
+        let of_recovery = self.recovery.iter().map(|recovery| &recovery.stateful_set);
+        of_recovery.chain(&self.saved_stateful_set)
+    }
+
+    /// Drops what only applied to volumes that have been deleted.
+    pub(crate) fn forget_volumes(&mut self) {
+        self.recovery = None;
+        self.saved_stateful_set = None;
+        self.timed_out_strategy = None;
+        self.stop = None;
+        self.migration = None;
+    }
+
+    /// The part that a plan may depend on.
+    pub(crate) fn without_history(&self) -> Self {
+        Self { history: Vec::new(), timed_out_strategy: None, ..self.clone() }
+    }
+
+    /// Returns the name of the first field whose value mqctl would never have written.
+    fn invalid_field(&self) -> Option<&'static str> {
+        let is_size = |brokers: u32| (1..=MAX_BROKERS).contains(&brokers);
+
+        let fields = [
+            ("operation", self.operation.as_ref().is_none_or(Operation::is_valid)),
+            ("recovery", self.recovery.as_ref().is_none_or(|it| it.details.has_valid_names())),
+            ("sizeBeforeShutdown", self.size_before_shutdown.is_none_or(is_size)),
+            ("replacedSecrets", self.replaced_secrets.iter().all(|name| is_dns_name(name))),
+            ("stop", self.stop.as_ref().is_none_or(|stop| is_size(stop.replicas))),
+            ("lastBackup", self.last_backup.as_ref().is_none_or(|note| note.lineage.is_valid())),
+            ("migration", self.migration.as_ref().is_none_or(Migration::is_valid)),
+            ("replaced", self.replaced.as_ref().is_none_or(ReplacedRelease::is_valid)),
+        ];
+        fields.into_iter().find(|(_, is_valid)| !is_valid).map(|(field, _)| field)
+    }
+}

@@ -1,0 +1,177 @@
+//! The operations in the journal, each with the data that it needs after an interruption.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::context::operation::OperationKind;
+use crate::live::MAX_BROKERS;
+use crate::live::state::backup::BackupNote;
+use crate::live::state::is_tag;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::{ReleaseName, is_dns_name};
+use crate::text::printable::one_line;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum Operation {
+    Restart {
+        /// The UIDs of the pods from before the restart.
+        old_pods: Vec<String>,
+    },
+    /// A rotation in which the pods get the new password before the brokers do, because their
+    /// probes log in. In any other rotation, mqctl's Secret shows how far it has come.
+    RotatePodsFirst {
+        /// The UIDs of the pods that were started with the old password.
+        old_pods: Vec<String>,
+    },
+    Rebuild(Rebuild),
+    /// The rest of a rebuild, once the new cluster has its definitions.
+    Rebuilt,
+    Restore(Restore),
+    /// An operation that needs no data, because the objects show what is left to do.
+    #[serde(untagged)]
+    Plain(OperationKind),
+}
+
+impl Operation {
+    pub fn kind(&self) -> OperationKind {
+        match self {
+            Self::Restart { .. } => OperationKind::Restart,
+            Self::RotatePodsFirst { .. } => OperationKind::RotatePassword,
+            Self::Rebuild(_) => OperationKind::Rebuild,
+            Self::Restore(restore) if restore.stage != RestoreStage::Counted => {
+                OperationKind::Restore
+            }
+            // All that is left is an ordinary installation, which must not block the upgrade that
+            // corrects the profile.
+            Self::Rebuilt | Self::Restore(_) => OperationKind::Install,
+            Self::Plain(kind) => kind.clone(),
+        }
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        match self {
+            Self::Plain(OperationKind::Scale(brokers)) => (1..=MAX_BROKERS).contains(brokers),
+            Self::Plain(kind) => !kind.records_itself(),
+            Self::Rebuild(rebuild) => rebuild.queue_type.as_deref().is_none_or(is_dns_name),
+            Self::Restart { .. }
+            | Self::RotatePodsFirst { .. }
+            | Self::Rebuilt
+            | Self::Restore(_) => true,
+        }
+    }
+}
+
+/// It's recorded before anything is deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Rebuild {
+    /// The UIDs of the old volume claims, and the creation time of the old StatefulSet. The new
+    /// objects have the same names, so only these tell the old cluster from the new one.
+    pub old_objects: Vec<String>,
+    /// The default queue type of the old cluster. Clients that name no type depend on it.
+    pub queue_type: Option<String>,
+    /// The absolute path of the definitions to import, on the computer that began the rebuild.
+    pub backup: Option<String>,
+}
+
+/// It's recorded before anything is deleted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Restore {
+    pub backup: BackupNote,
+    pub stage: RestoreStage,
+    /// The user has agreed that shovels and federation links start.
+    pub starts_links: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RestoreStage {
+    /// The present release is being removed, to make room for the backup or for the old release.
+    Clearing,
+    Filling,
+    /// All volumes have their data. From now on clients may add to it, so it is never replaced.
+    Filled,
+    /// The brokers run, and their messages have been compared with the backup.
+    Counted,
+}
+
+/// The release from before a restore, which `mqctl abandon` can bring back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplacedRelease {
+    /// The backup that has replaced it.
+    pub backup: BackupNote,
+    #[serde(default)]
+    pub since: Timestamp,
+    /// The names of its `PersistentVolumes`.
+    pub volumes: Vec<String>,
+    /// `None` unless Helm had deployed the release.
+    pub revision: Option<u64>,
+    /// The number of brokers, if all of them were ready.
+    pub ready_brokers: Option<u32>,
+    /// The tags that mqctl's Secret had recorded for the volumes.
+    pub image_tag: Option<String>,
+    pub booted_tag: Option<String>,
+}
+
+impl ReplacedRelease {
+    pub(super) fn is_valid(&self) -> bool {
+        !self.volumes.is_empty()
+            && self.volumes.iter().all(|name| is_dns_name(name))
+            && self.ready_brokers.is_none_or(|brokers| (1..=MAX_BROKERS).contains(&brokers))
+            && self.image_tag.iter().chain(&self.booted_tag).all(|tag| is_tag(tag))
+    }
+}
+
+/// Who stopped the brokers with `mqctl stop`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stop {
+    /// The number of brokers before the stop, which a start restores.
+    pub replicas: u32,
+    /// The generation that the StatefulSet has once the last broker is stopped.
+    generation: u64,
+    pub(crate) since: Timestamp,
+    pub(crate) user: String,
+}
+
+impl Stop {
+    /// Returns the record to write before the first broker stops. Each stopped broker increases the
+    /// generation by one.
+    pub fn new(replicas: u32, generation: u64, since: Timestamp, user: &str) -> Self {
+        let generation = generation.saturating_add(replicas.into());
+        Self { replicas, generation, since, user: one_line(user) }
+    }
+
+    /// Whether a broker has stopped, and no other program has scaled the StatefulSet since.
+    pub(crate) fn applies_to(&self, replicas: u32, generation: u64) -> bool {
+        replicas < self.replicas && generation <= self.generation
+    }
+}
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "stopped by {} since {}", self.user, self.since)
+    }
+}
+
+/// A migration of all messages to another release, as the journal of the old one records it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Migration {
+    /// The profile of the new release.
+    pub to: String,
+    /// The old release is being stopped for good, or has been stopped.
+    pub retired: bool,
+    /// Whether classic queues become quorum queues.
+    pub to_quorum: bool,
+}
+
+impl Migration {
+    /// The name becomes part of a path, and of printed commands.
+    pub(super) fn is_valid(&self) -> bool {
+        self.to.parse::<ReleaseName>().is_ok()
+    }
+}

@@ -1,0 +1,220 @@
+//! The ConfigMap of the journal: its format, and what can be wrong with it.
+
+use std::fmt;
+
+use serde_json::{Value, json};
+
+use super::Journal;
+use crate::diagnosis::finding::{Finding, with_remark};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::text::printable::one_line;
+use crate::text::{Text, mqctl};
+
+/// The version of the format. mqctl refuses a higher one, because it would drop what it doesn't
+/// understand with its next write.
+const FORMAT: u64 = 1;
+const FORMAT_KEY: &str = "format";
+const CONTENT_KEY: &str = "journal.json";
+
+/// Half of what a ConfigMap can hold. A journal that someone has padded would leave no room for the
+/// next operation, so it counts as damaged, and `abandon` replaces it.
+const MAX_BYTES: usize = 512 << 10;
+
+/// The journal as it was found in the cluster. `version` is the `resourceVersion` that a write has
+/// to name.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum StoredJournal {
+    /// It wasn't read, for example because the user lacks the permission.
+    #[default]
+    Unknown,
+    Missing,
+    Present {
+        version: String,
+        content: Box<Journal>,
+    },
+    Unusable {
+        version: String,
+        problem: Problem,
+    },
+}
+
+/// Why mqctl doesn't use a journal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Problem {
+    /// It's invalid, or contradicts other objects.
+    Damaged(String),
+    /// A newer mqctl has written it in this format.
+    Newer(u64),
+    /// Another program has a ConfigMap of that name.
+    Foreign,
+    /// The objects that would prove it couldn't be read, for this reason.
+    Unverified(String),
+}
+
+impl StoredJournal {
+    /// Reads the ConfigMap. This never fails, so that `status` and `doctor` work with any content.
+    pub fn read(config_map: &Value) -> Self {
+        let version = config_map["metadata"]["resourceVersion"].as_str().unwrap_or("").to_owned();
+        match parse(config_map) {
+            Ok(_) if config_map["data"][CONTENT_KEY].as_str().map(str::len) > Some(MAX_BYTES) => {
+                Self::Unusable { version, problem: Problem::Damaged("it is too large".to_owned()) }
+            }
+            Ok(journal) => Self::Present { version, content: Box::new(journal) },
+            Err(problem) => Self::Unusable { version, problem },
+        }
+    }
+
+    /// Whether the next run would understand this ConfigMap, whatever its size.
+    pub(crate) fn validate(config_map: &Value) -> Result<(), Problem> {
+        parse(config_map).map(drop)
+    }
+
+    pub fn content(&self) -> Option<&Journal> {
+        match self {
+            Self::Present { content, .. } => Some(content),
+            Self::Unknown | Self::Missing | Self::Unusable { .. } => None,
+        }
+    }
+
+    pub(crate) fn problem(&self) -> Option<&Problem> {
+        match self {
+            Self::Unusable { problem, .. } => Some(problem),
+            Self::Unknown | Self::Missing | Self::Present { .. } => None,
+        }
+    }
+
+    /// `None` if the ConfigMap isn't known to exist.
+    pub(crate) fn version(&self) -> Option<&str> {
+        match self {
+            Self::Present { version, .. } | Self::Unusable { version, .. } => Some(version),
+            Self::Unknown | Self::Missing => None,
+        }
+    }
+
+    /// The same ConfigMap with other content, which the next write starts from.
+    pub(crate) fn with_content(&self, journal: Journal) -> Self {
+        match self.version() {
+            Some(version) => Self::Present { version: version.to_owned(), content: journal.into() },
+            None => self.clone(),
+        }
+    }
+}
+
+fn parse(config_map: &Value) -> Result<Journal, Problem> {
+    let is_own = config_map["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "mqctl";
+    if !is_own || config_map["immutable"] == true {
+        return Err(Problem::Foreign);
+    }
+
+    let data = |key: &str| config_map["data"][key].as_str().unwrap_or_default();
+    match data(FORMAT_KEY).parse() {
+        Ok(FORMAT) => {}
+        Ok(newer) if newer > FORMAT => return Err(Problem::Newer(newer)),
+        _ => return Err(Problem::Damaged(format!("`{FORMAT_KEY}` is not a format number"))),
+    }
+
+    // serde's message would quote the content, which anyone may have written.
+    let journal: Journal = serde_json::from_str(data(CONTENT_KEY)).map_err(|error| {
+        let (line, column) = (error.line(), error.column());
+        Problem::Damaged(format!("`{CONTENT_KEY}` is invalid at line {line}, column {column}"))
+    })?;
+    if let Some(field) = journal.invalid_field() {
+        return Err(Problem::Damaged(format!("`{field}` has an invalid value")));
+    }
+    if !is_printable(&json!(journal)) {
+        return Err(Problem::Damaged("it contains control characters".to_owned()));
+    }
+    Ok(journal)
+}
+
+/// Whether each string can be printed as part of a line. A pod template may contain whole scripts,
+/// but is never printed.
+fn is_printable(value: &Value) -> bool {
+    match value {
+        Value::String(text) => one_line(text) == *text,
+        Value::Array(elements) => elements.iter().all(is_printable),
+        Value::Object(_) if value["kind"] == "StatefulSet" => true,
+        Value::Object(fields) => fields.values().all(is_printable),
+        Value::Null | Value::Bool(_) | Value::Number(_) => true,
+    }
+}
+
+impl Journal {
+    /// The ConfigMap with this content. `version` is that of the object to replace.
+    pub fn manifest(&self, target: &Target, name: &str, version: Option<&str>) -> Value {
+        let mut content = json!(self);
+        if let Some(fields) = content.as_object_mut() {
+            fields.retain(|_, value| !value.is_null() && *value != json!([]));
+        }
+
+        let mut metadata =
+            json!({"name": name, "namespace": target.namespace, "labels": target.own_labels()});
+        if let Some(version) = version {
+            metadata["resourceVersion"] = version.into();
+        }
+        json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": metadata,
+            "data": {FORMAT_KEY: FORMAT.to_string(), CONTENT_KEY: content.to_string()},
+        })
+    }
+}
+
+impl Problem {
+    /// The refusal of a command that would change the release. `name` is that of the ConfigMap.
+    pub(crate) fn refusal(&self, target: &Target, name: &str, profile: &str) -> Failure {
+        let kind = match self {
+            Self::Unverified(_) => ErrorKind::Unreachable,
+            Self::Damaged(_) | Self::Newer(_) | Self::Foreign => ErrorKind::Mismatch,
+        };
+        let show = target.kubectl(&["get", "configmap", name, "--output", "yaml"]);
+
+        Failure::before_changes(kind, self.describe(target))
+            .hint(show.comment("shows the journal"))
+            .hint(self.way_out(target, name, profile))
+            .code(ErrorCode::Journal)
+    }
+
+    pub(crate) fn finding(&self, target: &Target, name: &str, profile: &str) -> Finding {
+        Finding::error(ErrorCode::Journal, self.describe(target))
+            .evidence(format!("ConfigMap {name}; mqctl changes nothing while it can't use it"))
+            .fix(self.way_out(target, name, profile))
+            .risk("an operation that was interrupted can then no longer be resumed")
+    }
+
+    fn describe(&self, target: &Target) -> String {
+        format!("the journal of `{}` {self}", target.release)
+    }
+
+    fn way_out(&self, target: &Target, name: &str, profile: &str) -> Text {
+        let abandon = mqctl!["abandon", profile];
+        match self {
+            Self::Damaged(_) => with_remark(abandon, "starts a new journal"),
+            Self::Newer(_) => with_remark(abandon, "starts a new journal; better, upgrade mqctl"),
+            Self::Foreign => with_remark(
+                target.kubectl(&["delete", "configmap", name]),
+                "if nothing else needs it",
+            ),
+            Self::Unverified(_) => {
+                target.kubectl(&["auth", "can-i", "list", "controllerrevisions"]).into()
+            }
+        }
+    }
+}
+
+/// Continues the sentence "the journal …".
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Damaged(reason) => write!(f, "is damaged: {reason}"),
+            Self::Newer(format) => {
+                write!(f, "was written by a newer mqctl (format {format}; this one reads {FORMAT})")
+            }
+            Self::Foreign => f.write_str("can't be kept: another ConfigMap already has its name"),
+            Self::Unverified(reason) => write!(f, "can't be verified: {reason}"),
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Checks the journal against objects that take more to forge than the permission to write a
+//! ConfigMap. These checks make calls only while an operation is unfinished.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::{Journal, Problem, StoredJournal};
+use crate::helm::manifest_diff::RESOURCE_POLICY;
+use crate::kube::{kubectl, objects};
+use crate::live::ownership;
+use crate::live::state::ClusterState;
+use crate::live::state::pod::image_parts;
+use crate::profile::Release;
+use crate::system::process::CommandRunner;
+use crate::system::secret::SecretStore;
+
+/// Discards any claim in the journal that can't be verified. If it concerns a StatefulSet or a
+/// pod, the whole journal becomes unusable.
+///
+/// # Errors
+/// kubectl can't be started.
+pub(crate) fn verify(
+    tools: &CommandRunner,
+    release: &Release,
+    state: &mut ClusterState,
+) -> Result<()> {
+    if let Some(problem) = find_problem(tools, release, state)? {
+        let version = state.stored_journal.version().unwrap_or_default().to_owned();
+        state.stored_journal = StoredJournal::Unusable { version, problem };
+        state.journal = Journal::default();
+        return Ok(());
+    }
+
+    if !state.journal.replaced_secrets.is_empty() {
+        state.journal.replaced_secrets = kept_secrets(tools, release, &state.journal)?;
+    }
+    if let Some(current) = &state.stateful_set {
+        let Journal { recovery, saved_stateful_set, .. } = &mut state.journal;
+        let of_recovery = recovery.iter_mut().map(|recovery| &mut recovery.stateful_set);
+        for saved in of_recovery.chain(saved_stateful_set) {
+            saved.take_fixed_fields(&current.manifest);
+        }
+    }
+
+    if state.stored_journal.content().is_some() {
+        state.stored_journal = state.stored_journal.with_content(state.journal.clone());
+    }
+    Ok(())
+}
+
+fn find_problem(
+    tools: &CommandRunner,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<Option<Problem>> {
+    let Release { target, names, .. } = release;
+    let journal = &state.journal;
+    let damaged = |reason: &str| Ok(Some(Problem::Damaged(reason.to_owned())));
+
+    let mut pods = journal.recovery.iter().flat_map(|recovery| recovery.details.pods());
+    if !pods.all(|pod| names.is_broker_pod(pod))
+        || journal.stateful_sets().any(|saved| saved.name() != names.stateful_set)
+    {
+        return damaged("it names objects that don't belong to the release");
+    }
+
+    // A forged pod template would give its author a pod of their choice. So it must be one that the
+    // StatefulSet has, or has had.
+    let is_repair = journal.recovery.as_ref().is_some_and(|it| it.details.repair.is_some());
+    let template_of = |holder: &Value| essence(&holder["spec"]["template"], is_repair);
+
+    let current = state.stateful_set.as_ref().map(|set| template_of(&set.manifest));
+    let mut unproven: Vec<Value> =
+        journal.stateful_sets().map(|saved| template_of(saved.manifest())).collect();
+    unproven.retain(|template| Some(template) != current.as_ref());
+    if unproven.is_empty() {
+        return Ok(None);
+    }
+
+    // Kubernetes keeps each template in a ControllerRevision, also after the StatefulSet has been
+    // deleted without its pods. Even the `admin` role can't create one.
+    let list = kubectl::list_all(target, "controllerrevisions");
+    let reply = tools.run(&list, &SecretStore::default())?;
+    if !kubectl::is_whole_list(&reply) {
+        let failure = kubectl::from_output("kubectl get controllerrevisions", &reply);
+        return Ok(Some(Problem::Unverified(failure.message)));
+    }
+
+    for revision in kubectl::items(&reply) {
+        let owner = objects::name(&revision).rsplit_once('-').map(|(owner, _hash)| owner);
+        if owner == Some(&names.stateful_set) {
+            let known = template_of(&revision["data"]);
+            unproven.retain(|template| *template != known);
+        }
+    }
+    if unproven.is_empty() {
+        return Ok(None);
+    }
+    damaged("it contains a pod template that the StatefulSet has never had")
+}
+
+/// What decides the privileges of a pod. A repair goes back to an earlier version, and its plan
+/// names the image, so the tags don't count for it.
+fn essence(template: &Value, is_repair: bool) -> Value {
+    let mut spec = template["spec"].clone();
+    if is_repair {
+        remove_image_tags(&mut spec);
+    }
+
+    let metadata = &template["metadata"];
+    json!([metadata["labels"], metadata["annotations"], spec])
+}
+
+fn remove_image_tags(pod_spec: &mut Value) {
+    for list in ["/initContainers", "/containers"] {
+        let containers = pod_spec.pointer_mut(list).and_then(Value::as_array_mut);
+        for image in containers.into_iter().flatten().filter_map(|it| it.get_mut("image")) {
+            if let Some((repository, _tag)) = image.as_str().and_then(image_parts) {
+                *image = repository.to_owned().into();
+            }
+        }
+    }
+}
+
+/// Those of the replaced Secrets that mqctl has marked, so that Helm keeps them. A forged list
+/// could otherwise have any Secret in the namespace deleted.
+fn kept_secrets(
+    tools: &CommandRunner,
+    release: &Release,
+    journal: &Journal,
+) -> Result<Vec<String>> {
+    let names: Vec<String> =
+        journal.replaced_secrets.iter().map(|name| format!("secret/{name}")).collect();
+    let reply = tools.run(&kubectl::get(&release.target, &names), &SecretStore::default())?;
+
+    let mut secrets = kubectl::items(&reply);
+    secrets.retain(|secret| {
+        objects::annotation(secret, RESOURCE_POLICY) == Some("keep")
+            && ownership::release_of(secret).is_none_or(|owner| owner == release.name())
+    });
+    Ok(secrets.iter().map(|secret| objects::name(secret).to_owned()).collect())
+}

@@ -1,0 +1,21 @@
+//! A release as it is in the cluster: how mqctl finds it, what it reads, and what a change would do
+//! to it. Nothing here changes the cluster.
+
+pub use observed::Live;
+pub(crate) use observed::MAX_BROKERS;
+use observed::require_plausible_size;
+
+pub mod applications;
+pub mod credentials;
+pub mod discovery;
+pub mod failed_read;
+pub mod install_options;
+pub mod journal;
+pub(crate) mod observe;
+mod observed;
+pub(crate) mod ownership;
+pub mod preview;
+pub(crate) mod queues;
+pub mod references;
+pub(crate) mod refusals;
+pub mod state;

@@ -1,0 +1,147 @@
+//! Finds out whether Argo CD or Flux would undo a change of the StatefulSet.
+//!
+//! Anyone in the namespace can set the labels that point to these tools, so they only say where to
+//! look. mqctl suspends an object only if that object says that it manages the release.
+
+use anyhow::Result;
+use serde_json::Value;
+
+use crate::kube::gitops::{GitSync, SyncKind, SyncState};
+use crate::kube::kubectl;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{self, Metadata, rabbitmq_cluster};
+use crate::kube::target::{INSTANCE, Origin, Target};
+use crate::live::state::ClusterState;
+use crate::system::process::CommandRunner;
+use crate::system::secret::SecretStore;
+use crate::system::units::is_dns_name;
+
+/// The object of the release that Argo CD or Flux would apply.
+struct Applied {
+    kind: String,
+    metadata: Metadata,
+}
+
+/// Makes calls only if the labels or annotations of the release point to one of these tools.
+pub(super) fn fetch(
+    tools: &CommandRunner,
+    target: &Target,
+    state: &ClusterState,
+) -> Result<Option<GitSync>> {
+    let Some(applied) = applied_object(state) else { return Ok(None) };
+    let mut sync = match of_flux(tools, target, &applied)? {
+        Some(sync) => Some(sync),
+        None => of_argo(tools, target, &applied)?,
+    };
+
+    if let Some(sync) = &mut sync
+        && sync.state == SyncState::Active
+        && !tools.run(&sync.try_suspension(target), &SecretStore::default())?.success()
+    {
+        sync.state = SyncState::OutOfReach;
+    }
+    Ok(sync)
+}
+
+/// The RabbitmqCluster or the StatefulSet, which an operation may have deleted for a moment.
+fn applied_object(state: &ClusterState) -> Option<Applied> {
+    if let Some(cluster) = &state.rabbitmq_cluster {
+        let kind = rabbitmq_cluster::KIND.to_owned();
+        return Some(Applied { kind, metadata: cluster.metadata.clone() });
+    }
+
+    let manifest = state.manifest()?;
+    let metadata = objects::read::<StatefulSet>(&manifest).ok()?.metadata;
+    Some(Applied { kind: objects::kind(&manifest).to_owned(), metadata })
+}
+
+fn of_flux(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<Option<GitSync>> {
+    for (kind, group) in [(SyncKind::HelmRelease, "helm"), (SyncKind::Kustomization, "kustomize")] {
+        let label = |key| {
+            let value = applied.metadata.label(&format!("{group}.toolkit.fluxcd.io/{key}"));
+            value.filter(|value| is_dns_name(value))
+        };
+        let (Some(name), Some(namespace)) = (label("name"), label("namespace")) else { continue };
+
+        let in_namespace = Target { namespace: namespace.to_owned(), ..target.clone() };
+        let get = kubectl::get(&in_namespace, &[format!("{}/{name}", kind.resource())]);
+        let Some(object) = kubectl::items(&tools.run(&get, &SecretStore::default())?).pop() else {
+            return Ok(Some(out_of_reach(kind, name)));
+        };
+
+        // mqctl must be able to resume what it has suspended for this release.
+        let sync = GitSync::read(kind, &object, target);
+        let is_proven = sync.state == SyncState::SuspendedByMqctl
+            || flux_manages(kind, &object, target, applied);
+        return Ok(Some(if is_proven { sync } else { out_of_reach(kind, name) }));
+    }
+    Ok(None)
+}
+
+/// Source: Flux documentation, Kustomization, "Inventory".
+fn flux_manages(kind: SyncKind, object: &Value, target: &Target, applied: &Applied) -> bool {
+    let is_for_another_cluster = object["spec"]["kubeConfig"].is_object();
+    if is_for_another_cluster {
+        return false;
+    }
+
+    // Only recent versions of Flux keep an inventory for a HelmRelease.
+    let Some(entries) = object["status"]["inventory"]["entries"].as_array() else {
+        return kind == SyncKind::HelmRelease && installs_release(object, target);
+    };
+
+    let group = if applied.kind == rabbitmq_cluster::KIND { "rabbitmq.com" } else { "apps" };
+    let id = format!("{}_{}_{group}_{}", target.namespace, applied.metadata.name, applied.kind);
+    entries.iter().any(|entry| entry["id"] == id)
+}
+
+/// Whether the Helm release of a `HelmRelease` is the target. Source: Flux documentation,
+/// `HelmRelease`, "Release name" and "Target namespace".
+fn installs_release(object: &Value, target: &Target) -> bool {
+    let spec = &object["spec"];
+    let target_namespace = spec["targetNamespace"].as_str();
+    let namespace = target_namespace.or(object["metadata"]["namespace"].as_str());
+
+    let name = match (spec["releaseName"].as_str(), target_namespace) {
+        (Some(name), _) => name.to_owned(),
+        (None, Some(namespace)) => format!("{namespace}-{}", objects::name(object)),
+        (None, None) => objects::name(object).to_owned(),
+    };
+    namespace == Some(&target.namespace) && name == target.release
+}
+
+/// Before version 3, Argo CD marked its objects only with the label that most charts set anyway.
+fn of_argo(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<Option<GitSync>> {
+    let kind = SyncKind::Application;
+    let metadata = &applied.metadata;
+    let tracking_id = metadata.annotation("argocd.argoproj.io/tracking-id");
+    let certain = tracking_id
+        .and_then(|id| id.split(':').next())
+        .or(metadata.label("argocd.argoproj.io/instance"));
+    let possible = metadata.label(INSTANCE).filter(|_| target.origin == Origin::Objects);
+    let Some(name) = certain.or(possible) else { return Ok(None) };
+
+    let is_applied_object = |resource: &Value| {
+        resource["name"] == metadata.name
+            && resource["namespace"] == target.namespace
+            && resource["kind"].as_str().is_none_or(|kind| kind == applied.kind)
+    };
+
+    // An Application outside the namespace of Argo CD is tracked as `NAMESPACE_NAME`.
+    let has_applied_it = |application: &&Value| {
+        let mut resources = application["status"]["resources"].as_array().into_iter().flatten();
+        name.rsplit('_').next() == Some(objects::name(application))
+            && resources.any(is_applied_object)
+    };
+    let list = kubectl::list_in(target, None, &[kind.resource()]);
+    let applications = kubectl::items(&tools.run(&list, &SecretStore::default())?);
+
+    Ok(match applications.iter().find(has_applied_it) {
+        Some(application) => Some(GitSync::read(kind, application, target)),
+        None => certain.map(|name| out_of_reach(kind, name)),
+    })
+}
+
+fn out_of_reach(kind: SyncKind, name: &str) -> GitSync {
+    GitSync { kind, namespace: String::new(), name: name.to_owned(), state: SyncState::OutOfReach }
+}

@@ -1,0 +1,181 @@
+//! Fetches the state of a release with a few parallel calls that change nothing.
+
+use anyhow::Result;
+use serde::de::DeserializeOwned;
+
+use super::Live;
+use super::state::{Existence, VolumeClaim, read_secret, volume_claim};
+use crate::error::code::ErrorCode;
+use crate::error::error_code_of;
+use crate::helm;
+use crate::kube::kubectl;
+use crate::kube::objects::{self, rabbitmq_cluster};
+use crate::kube::target::Target;
+use crate::profile::Release;
+use crate::system::process::{CommandRunner, CommandSpec};
+use crate::system::secret::SecretStore;
+use crate::system::yaml;
+
+pub(crate) use preconditions::{
+    require_can_change, require_can_rotate, require_permissions, require_permissions_for,
+    require_permissions_in, require_readable_journal,
+};
+pub(crate) use query::{StateQuery, require_readable};
+pub(crate) use volume_nodes::fetch_volume_nodes;
+
+pub(crate) mod events;
+mod git_sync;
+pub(crate) mod permissions;
+mod preconditions;
+mod query;
+pub(crate) mod readable;
+mod volume_nodes;
+
+impl Live {
+    /// Reads everything about a release. It changes nothing.
+    ///
+    /// # Errors
+    /// An unreachable cluster, a missing permission to read, Helm or kubectl not installed.
+    pub(crate) fn observe(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Self> {
+        let desired = query.release;
+        let mut live = query.fetch(tools, desired)?;
+
+        // Pods and claims are read by name, and the profile didn't have all the names.
+        if live.size() > desired.profile.replicas {
+            live = query.fetch(tools, live.release())?;
+        }
+
+        if live.storage_class.is_missing() {
+            live.storage_class = volumes_of_class(tools, query)?;
+        }
+        if live.storage_class.is_missing() {
+            live.storage_classes = storage_classes(tools, &desired.target)?;
+        }
+
+        // These need a call only in the rare states in which they matter.
+        live.git_sync = git_sync::fetch(tools, &desired.target, &live)?;
+        live.rollback_may_scale = rollback_may_scale(tools, &live)?;
+        live.former_claims = former_claims(tools, &live)?;
+        Ok(live)
+    }
+}
+
+/// Whether the revision before an interrupted upgrade may have another number of brokers.
+fn rollback_may_scale(tools: &CommandRunner, live: &Live) -> Result<bool> {
+    let Some(pending) = live.release.get().filter(|release| release.is_interrupted_upgrade())
+    else {
+        return Ok(false);
+    };
+
+    let previous = pending.revision.parse::<u64>().unwrap_or_default().saturating_sub(1);
+    let reply = tools.run(&helm::manifest_of(live.target(), previous), &SecretStore::default())?;
+
+    let before = replicas_in_manifest(&reply.stdout, live.release());
+    let now = live.stateful_set.as_ref().map(|set| u64::from(set.replicas));
+    let differs = now.zip(before).is_some_and(|(now, before)| now != before);
+    Ok(!reply.success() || differs)
+}
+
+/// The `replicas` of the object that runs the brokers: a StatefulSet or a RabbitmqCluster.
+fn replicas_in_manifest(manifest: &str, release: &Release) -> Option<u64> {
+    let documents = yaml::parse_documents(manifest);
+    let workload = documents.iter().find(|object| match objects::kind(object) {
+        "StatefulSet" => objects::name(object) == release.names.stateful_set,
+        kind => kind == rabbitmq_cluster::KIND,
+    })?;
+    workload["spec"]["replicas"].as_u64()
+}
+
+/// The volume claims that another chart has left, if the release had brokers and the profile names
+/// none of its volumes. A user without the permission to list claims sees none.
+fn former_claims(tools: &CommandRunner, live: &Live) -> Result<Vec<String>> {
+    let Release { profile, target, names } = live.release();
+    let is_deleted = live.release.is_missing() && live.stateful_set.is_none();
+    let had_brokers = live.secret_annotations.booted.is_some();
+    if !is_deleted || !had_brokers || !live.claims.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let list = kubectl::list_all(target, "persistentvolumeclaims");
+    let claims: Vec<VolumeClaim> = if_permitted(fetch(tools, &list))?;
+
+    let is_own = |claim: &str| match profile.chart.external() {
+        // The values of an external chart may rename its volume claim template.
+        Some(_) => claim.match_indices('-').any(|(at, _)| names.is_broker_pod(&claim[at + 1..])),
+        None => names.is_broker_volume(claim, names.claim_template()),
+    };
+    let mut former = volume_claim::of_release(&claims, &target.release);
+    former.retain(|claim| !is_own(claim));
+    Ok(former)
+}
+
+/// Fetches the secrets in mqctl's own Secret. Returns nothing if it does not exist or the user may
+/// not read it.
+///
+/// # Errors
+/// An unreachable cluster, kubectl not installed.
+pub(crate) fn secret_in_cluster(
+    tools: &CommandRunner,
+    target: &Target,
+    name: &str,
+) -> Result<Option<SecretStore>> {
+    let secret = if_permitted(fetch_object(tools, target, format!("secret/{name}")))?;
+    Ok(secret.as_ref().map(read_secret))
+}
+
+/// Finds out whether each broker can get a volume that was created by hand. Kubernetes binds such a
+/// volume by the name of its class, and needs no StorageClass for that.
+fn volumes_of_class(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Existence> {
+    let Release { profile, target, .. } = query.release;
+    let reply =
+        tools.run(&kubectl::list_all(target, "persistentvolumes"), &SecretStore::default())?;
+    if !reply.success() {
+        return Ok(Existence::Unknown);
+    }
+
+    let volumes = kubectl::items(&reply);
+    let classes = volumes.iter().filter_map(objects::class_of_available_volume);
+    let available = classes.filter(|class| Some(*class) == query.storage_class).count();
+    Ok(if available >= profile.replicas as usize {
+        Existence::Present(())
+    } else {
+        Existence::Missing
+    })
+}
+
+/// Fetches the names of all StorageClasses for an error message. Returns nothing if they cannot be
+/// listed.
+fn storage_classes(tools: &CommandRunner, target: &Target) -> Result<Option<Vec<String>>> {
+    let reply = tools.run(&kubectl::list_all(target, "storageclasses"), &SecretStore::default())?;
+    if !reply.success() {
+        return Ok(None);
+    }
+
+    let classes = kubectl::items(&reply);
+    Ok(Some(classes.iter().map(|class| objects::name(class).to_owned()).collect()))
+}
+
+/// Fetches one object by its name, such as `secret/q`.
+pub(crate) fn fetch_object<T: DeserializeOwned>(
+    tools: &CommandRunner,
+    target: &Target,
+    name: String,
+) -> Result<Option<T>> {
+    Ok(fetch(tools, &kubectl::get(target, &[name]))?.pop())
+}
+
+fn fetch<T: DeserializeOwned>(tools: &CommandRunner, get: &CommandSpec) -> Result<Vec<T>> {
+    let reply = tools.run(get, &SecretStore::default())?;
+    if !reply.success() {
+        return Err(kubectl::from_output("kubectl get", &reply).into());
+    }
+    Ok(objects::read_all(&reply)?)
+}
+
+/// Takes a read for which the user lacks the permission as one that found nothing.
+fn if_permitted<T: Default>(read: Result<T>) -> Result<T> {
+    match read {
+        Err(error) if error_code_of(&error) == Some(ErrorCode::Rights) => Ok(T::default()),
+        other => other,
+    }
+}

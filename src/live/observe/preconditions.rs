@@ -1,0 +1,146 @@
+//! Refuses a change before it begins if the fetched state shows that the user lacks a permission,
+//! or that the namespace is being deleted.
+
+use anyhow::Result;
+
+use super::permissions::{
+    INSTALL_PERMISSIONS, OPERATOR_PERMISSIONS, RECREATE_PERMISSIONS, RESTART_PERMISSIONS,
+};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl::Permission;
+use crate::kube::op::{Needs, Op};
+use crate::kube::permissions;
+use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::journal::StoredJournal;
+use crate::live::state::ClusterState;
+use crate::text::Text;
+
+/// Checks what every change needs that creates objects. The permissions to recreate a StatefulSet
+/// are checked later, with the plan that needs them.
+///
+/// # Errors
+/// The namespace is being deleted, or permissions are missing.
+pub(crate) fn require_can_change(state: &ClusterState, target: &Target) -> Result<()> {
+    require_active_namespace(state, target)?;
+    refuse_without(state, target, |permission| !is_one_of(&RECREATE_PERMISSIONS, permission))
+}
+
+/// Checks what every change of a secret needs. The permissions to restart brokers are checked
+/// later, with the plan that needs them.
+///
+/// # Errors
+/// As `require_can_change`.
+pub(crate) fn require_can_rotate(state: &ClusterState, target: &Target) -> Result<()> {
+    require_active_namespace(state, target)?;
+    refuse_without(state, target, |permission| !is_one_of(&RESTART_PERMISSIONS, permission))
+}
+
+/// Refuses to go on without the journal, because it may have the only copy of the
+/// StatefulSet.
+///
+/// # Errors
+/// The user may not read it.
+pub(crate) fn require_readable_journal(live: &Live) -> Result<()> {
+    if live.stored_journal != StoredJournal::Unknown {
+        return Ok(());
+    }
+    Err(not_permitted(live.target(), &["get configmaps"]).into())
+}
+
+/// Checks that no permission is missing. The error names all that are.
+///
+/// # Errors
+/// At least one permission is denied.
+pub(crate) fn require_permissions(state: &ClusterState, target: &Target) -> Result<()> {
+    refuse_without(state, target, |_| true)
+}
+
+/// Checks only the permissions in `needed`. Before a recovery strategy is chosen, those that only
+/// some strategies need do not matter.
+///
+/// # Errors
+/// As `require_permissions`.
+pub(crate) fn require_permissions_in(
+    needed: &[Permission],
+    state: &ClusterState,
+    target: &Target,
+) -> Result<()> {
+    refuse_without(state, target, |permission| is_one_of(needed, permission))
+}
+
+/// Checks only the permissions that the calls of a plan need.
+///
+/// # Errors
+/// As `require_permissions`.
+pub(crate) fn require_permissions_for(
+    ops: impl Iterator<Item = Op>,
+    state: &ClusterState,
+    target: &Target,
+) -> Result<()> {
+    let mut needed = Vec::new();
+    for op in ops {
+        match op.needs() {
+            Needs::Permissions(permissions) => needed.extend(permissions),
+            Needs::AllObjectsOfChart => {
+                needed.extend(INSTALL_PERMISSIONS.iter().chain(&OPERATOR_PERMISSIONS));
+            }
+        }
+    }
+
+    require_permissions_in(&needed, state, target)
+}
+
+/// Checks that the namespace is not being deleted, because Kubernetes creates no more objects in
+/// it.
+///
+/// # Errors
+/// The namespace is being deleted. The message says what the deletion waits for. The exit code is
+/// 75, because the same command can succeed after the deletion.
+fn require_active_namespace(state: &ClusterState, target: &Target) -> Result<()> {
+    let Some(blockers) = &state.namespace_deletion else { return Ok(()) };
+
+    let mut text = format!("namespace `{}` is being deleted", target.namespace);
+    if !blockers.is_empty() {
+        text += &format!(" ({blockers})");
+    }
+
+    let namespace = format!("namespace/{}", target.namespace);
+    let wait = target.kubectl(&["wait", "--for=delete", &namespace, "--timeout=5m"]);
+    Err(Failure::before_changes(ErrorKind::TimedOut, text)
+        .hint(wait.comment("then the same command again"))
+        .code(ErrorCode::Namespace)
+        .into())
+}
+
+fn refuse_without(
+    state: &ClusterState,
+    target: &Target,
+    is_needed: impl Fn(&str) -> bool,
+) -> Result<()> {
+    let missing: Vec<&str> =
+        state.denied.iter().map(String::as_str).filter(|denied| is_needed(denied)).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(not_permitted(target, &missing).into())
+}
+
+fn not_permitted(target: &Target, missing: &[&str]) -> Failure {
+    let text = format!("not permitted in namespace `{}`: {}", target.namespace, missing.join(", "));
+    let mut failure = Failure::before_changes(ErrorKind::PermissionDenied, text)
+        .hint(target.kubectl(&["auth", "can-i", "--list"]))
+        .code(ErrorCode::Rights);
+
+    if missing.iter().all(|permission| permission.contains("networkpolicies")) {
+        let setting = Text::setting("values: {networkPolicy: {enabled: false}}");
+        failure = failure.hint(setting.comment("in the profile"));
+    }
+    failure
+}
+
+/// `description` is a text such as `create statefulsets`.
+fn is_one_of(list: &[Permission], description: &str) -> bool {
+    list.iter().any(|permission| permissions::describe(permission) == description)
+}

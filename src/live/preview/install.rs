@@ -1,0 +1,111 @@
+//! Lets the API server check a first installation in a dry run.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::refusal::{forbidden, refused, rejected};
+use super::{dry_run, is_stateful_set, with_helm_metadata};
+use crate::error::Failure;
+use crate::helm::hooks;
+use crate::kube::objects;
+use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::target::Target;
+use crate::live::state::Existence;
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
+use crate::system::secret::SecretStore;
+
+/// Checks that the API server accepts the objects of a first installation, and a pod of their
+/// StatefulSet: quotas and Pod Security apply only to pods.
+///
+/// # Errors
+/// The API server refuses one of them.
+pub(crate) fn require_accepted(
+    tools: &CommandRunner,
+    target: &Target,
+    namespace: Existence,
+    objects: &[Value],
+) -> Result<()> {
+    if objects.is_empty() {
+        return Ok(());
+    }
+
+    let reply = tools.run(&dry_run_install(target, namespace, objects), &SecretStore::default())?;
+    match install_rejection(&reply, namespace) {
+        Some(failure) => Err(failure.into()),
+        None => Ok(()),
+    }
+}
+
+/// The dry run for the objects of a first installation and their first pod.
+pub(crate) fn dry_run_install(
+    target: &Target,
+    namespace: Existence,
+    objects: &[Value],
+) -> CommandSpec {
+    let is_hook = |object: &Value| !object["metadata"]["annotations"][hooks::ANNOTATION].is_null();
+    let mut checked: Vec<Value> =
+        objects.iter().filter(|object| !is_hook(object)).cloned().collect();
+    for set in with_stateful_sets(objects).iter().filter(|object| is_stateful_set(object)) {
+        checked.push(first_pod(set));
+    }
+
+    // A dry run needs a namespace that exists. An object that is invalid in one namespace is
+    // invalid in all of them.
+    let mut target = target.clone();
+    if namespace == Existence::Missing {
+        "default".clone_into(&mut target.namespace);
+        for metadata in checked.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {
+            metadata.remove("namespace");
+        }
+    }
+    dry_run(&target, &with_helm_metadata(&target, checked), true)
+}
+
+/// The error if the reply to `dry_run_install` proves that the installation would fail.
+pub(crate) fn install_rejection(reply: &CommandOutput, namespace: Existence) -> Option<Failure> {
+    let reason = if namespace == Existence::Missing {
+        refused(reply).filter(|reason| is_about_the_object(reason))
+    } else {
+        refused(reply).or_else(|| forbidden(reply))
+    };
+    Some(rejected(&reason?))
+}
+
+/// Whether the refusal is about the object itself. Policies of the other namespace, and an object
+/// with the same name there, do not matter.
+fn is_about_the_object(reason: &str) -> bool {
+    !["denied", "Forbidden", "immutable"].iter().any(|word| reason.contains(word))
+}
+
+/// The first pod of a StatefulSet, as its controller creates it. The service account is left out,
+/// because it may be one of the objects that do not exist yet.
+fn first_pod(set: &Value) -> Value {
+    let name = format!("{}-0", objects::name(set));
+    let template = &set["spec"]["template"];
+    let mut pod = json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": template["metadata"],
+        "spec": template["spec"],
+    });
+    pod["metadata"]["name"] = json!(name);
+
+    let mut volumes = Vec::new();
+    for claim in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
+        volumes.push(json!({
+            "name": claim["metadata"]["name"],
+            "persistentVolumeClaim": {"claimName": format!("{}-{name}", objects::name(claim))},
+        }));
+    }
+
+    if let Some(spec) = pod["spec"].as_object_mut() {
+        spec.remove("serviceAccountName");
+        spec.remove("serviceAccount");
+        if let Some(Value::Array(existing)) = spec.get_mut("volumes") {
+            existing.extend(volumes);
+        } else {
+            spec.insert("volumes".to_owned(), volumes.into());
+        }
+    }
+    pod
+}

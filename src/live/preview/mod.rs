@@ -1,0 +1,294 @@
+//! Previews the next revision of a release: what it would change, and whether the API server would
+//! accept it. Nothing is changed.
+
+use anyhow::Result;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::ownership;
+use super::state::BrokerSet;
+use crate::error::{ErrorKind, kind_of};
+use crate::helm;
+use crate::helm::manifest_diff::ManifestDiff;
+use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::target::Target;
+use crate::kube::{kubectl, objects, operator};
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, StdinPart};
+use crate::system::secret::SecretStore;
+use crate::system::yaml;
+use public::PublicRendering;
+use refusal::{first_refusal, parse_conflicts, rejected};
+
+pub(crate) use install::{dry_run_install, install_rejection, require_accepted};
+pub(crate) use refusal::refused;
+
+pub(crate) mod chart_match;
+mod install;
+pub(crate) mod profile_objects;
+mod public;
+pub(crate) mod quota;
+mod refusal;
+pub(crate) mod render;
+
+/// The next revision of a release, before Helm creates it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UpgradePreview {
+    pub changes: ManifestDiff,
+    /// Fields that were changed outside Helm.
+    pub foreign: Vec<FieldConflict>,
+    /// Helm has to remove a field of the StatefulSet, and cannot, because another program manages
+    /// that field too.
+    pub keeps_old_field: bool,
+    /// All objects as Helm renders them without secrets, and the StatefulSet that the operator would create.
+    pub rendered: Vec<Value>,
+    /// The objects whose fields an upgrade sets again if they were changed outside Helm, as a JSON
+    /// List.
+    pub objects: String,
+}
+
+/// A field that Helm sets and that another field manager has changed since. Helm 4 refuses to
+/// upgrade over it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FieldConflict {
+    pub field: String,
+    /// The field manager, such as `kubectl-patch`.
+    pub manager: String,
+}
+
+/// Fetches both manifests from Helm and the status of the brokers in parallel. Then the API server
+/// checks the new objects in a dry run.
+///
+/// # Errors
+/// A chart that does not render with these values, objects that the API server would refuse.
+pub(crate) fn preview(
+    tools: &CommandRunner,
+    target: &Target,
+    live: Option<&BrokerSet>,
+    render: (CommandSpec, bool),
+    brokers: Vec<CommandSpec>,
+    secrets: &SecretStore,
+) -> Result<(UpgradePreview, Vec<CommandOutput>)> {
+    let values = &render.0.stdin.0;
+    let has_secrets = values.iter().any(|part| matches!(part, StdinPart::JsonSecret(_)));
+    let has_references = values.iter().any(|part| matches!(part, StdinPart::JsonWithReferences(_)));
+
+    let (mut changes, next, broker_replies) = compare(tools, target, render, brokers, secrets)?;
+    let rendered = yaml::parse_documents(&next.manifest);
+    let public = next.public.as_deref().map(yaml::parse_documents);
+
+    let next_set = public
+        .as_ref()
+        .unwrap_or(&rendered)
+        .iter()
+        .find(|object| is_stateful_set(object) && objects::name(object) == target.stateful_set);
+    match (live, next_set) {
+        (Some(live), Some(next)) => changes.compare_pod_management_policy(&live.manifest, next),
+        (Some(_), None) => {}
+        // The StatefulSet was deleted so that its immutable fields can change, and Helm creates it
+        // again.
+        (None, _) => changes.immutable.clear(),
+    }
+
+    if has_secrets || has_references || !secrets.values.is_empty() {
+        changes.redact(&|text| secrets.redact(text) != text);
+    }
+
+    // The API server does not check a manifest with the password or the cookie.
+    if has_secrets {
+        let rendered = public.unwrap_or_default();
+        let preview = UpgradePreview { changes, rendered, ..UpgradePreview::default() };
+        return Ok((preview, broker_replies));
+    }
+
+    let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);
+    let conflicts = match (field_conflicts(tools, target, &objects, &checked), &public) {
+        // A refusal repeats the invalid value.
+        (Err(error), Some(public)) if kind_of(&error) == ErrorKind::InvalidProfile => {
+            let (objects, checked) =
+                lists_for_dry_run(target, public.clone(), live, &changes.immutable);
+            field_conflicts(tools, target, &objects, &checked)?;
+            return Err(public::withheld("the API server rejects the chart's objects").into());
+        }
+        (conflicts, _) => conflicts?,
+    };
+    let keeps_old_field = conflicts.is_none() && uses_server_side_apply(tools, target)?;
+
+    let mut foreign = conflicts.unwrap_or_default();
+    if target.has_operator {
+        foreign.retain(|conflict| conflict.manager != operator::FIELD_MANAGER);
+    }
+
+    let rendered = with_stateful_sets(&public.unwrap_or(rendered));
+    Ok((UpgradePreview { changes, foreign, keeps_old_field, rendered, objects }, broker_replies))
+}
+
+/// The manifest of the next revision.
+pub(crate) struct NextManifest {
+    manifest: String,
+    /// The text that may be shown, if the chart has seen secrets while it rendered `manifest`.
+    public: Option<String>,
+}
+
+/// Compares the deployed manifest with the next one. Also returns the next manifest and the replies
+/// of the brokers. `may_generate`: the chart may generate certificates, passwords or times when it
+/// renders.
+///
+/// # Errors
+/// A chart that does not render with these values.
+pub(crate) fn compare(
+    tools: &CommandRunner,
+    target: &Target,
+    (mut render, may_generate): (CommandSpec, bool),
+    brokers: Vec<CommandSpec>,
+    secrets: &SecretStore,
+) -> Result<(ManifestDiff, NextManifest, Vec<CommandOutput>)> {
+    let mut calls = vec![helm::manifest(target), render.clone()];
+    calls.extend(brokers);
+    let mut replies = tools.run_all(&calls, secrets).into_iter().collect::<Result<Vec<_>>>()?;
+    let broker_replies = replies.split_off(2);
+    let mut next_reply = replies.remove(1);
+    let deployed_reply = replies.remove(0);
+
+    let looks_up = helm::needs_server_lookup(&next_reply);
+    if looks_up {
+        render = helm::with_server_lookup(render);
+        next_reply = tools.run(&render, secrets)?;
+    }
+    let public = match PublicRendering::fetch(tools, &render, looks_up)? {
+        Some(public) if !next_reply.success() => return Err(public.explain(&next_reply)),
+        public => public.map(PublicRendering::into_manifest),
+    };
+    let next = helm::read_rendered(&next_reply)?;
+
+    // A release without a manifest counts as empty. Any other error ends the preview, because the
+    // unread manifest could differ in fields that restart every pod.
+    let deployed = if !deployed_reply.success() && deployed_reply.stderr.contains("not found") {
+        String::new()
+    } else {
+        helm::read_manifest(&deployed_reply)?
+    };
+    let mut changes = ManifestDiff::between(&deployed, &next);
+
+    // Values that differ in a second rendering are generated. They alone are no reason to upgrade.
+    if may_generate && !changes.objects.is_empty() {
+        let reply = tools.run(&render, secrets)?;
+        if !reply.success() && public.is_some() {
+            return Err(public::withheld("Helm can't render the chart a second time").into());
+        }
+
+        let again = helm::read_rendered(&reply)?;
+        let without_generated = ManifestDiff::without_generated(&deployed, &next, &again);
+        if without_generated.objects.is_empty() {
+            changes = without_generated;
+        }
+    }
+
+    if let Some(public) = &public {
+        changes.mask_unless_in(&ManifestDiff::between(&deployed, public));
+    }
+    Ok((changes, NextManifest { manifest: next, public }, broker_replies))
+}
+
+/// Two lists: the objects whose fields an upgrade may set again, and the objects that the API
+/// server checks. If the StatefulSet has to be recreated, the first list does not contain it, and
+/// the second one contains it with its present immutable fields.
+fn lists_for_dry_run(
+    target: &Target,
+    mut objects: Vec<Value>,
+    live: Option<&BrokerSet>,
+    immutable: &[String],
+) -> (String, String) {
+    let Some(live) = live.filter(|_| !immutable.is_empty()) else {
+        let all = with_helm_metadata(target, objects);
+        return (all.clone(), all);
+    };
+
+    let sets = objects.iter_mut().filter(|object| is_stateful_set(object));
+    for spec in sets.filter_map(|set| set["spec"].as_object_mut()) {
+        for field in immutable.iter().filter_map(|field| field.strip_prefix("spec.")) {
+            spec.remove(field);
+            if let Some(value) = live.manifest["spec"].get(field) {
+                spec.insert(field.to_owned(), value.clone());
+            }
+        }
+    }
+
+    let others = objects.iter().filter(|object| !is_stateful_set(object)).cloned().collect();
+    (with_helm_metadata(target, others), with_helm_metadata(target, objects))
+}
+
+/// The objects as a JSON List, with Helm's ownership metadata. Without these, applying the objects
+/// would remove the metadata from the cluster.
+pub(crate) fn with_helm_metadata(target: &Target, mut objects: Vec<Value>) -> String {
+    for object in &mut objects {
+        ownership::add_helm_metadata(object, target);
+    }
+    json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string()
+}
+
+/// The fields that were changed outside Helm. Fails if the API server refuses one of the objects.
+/// Returns `None` if the objects are valid, but server-side apply cannot change the existing
+/// StatefulSet to the new one.
+fn field_conflicts(
+    tools: &CommandRunner,
+    target: &Target,
+    objects: &str,
+    checked: &str,
+) -> Result<Option<Vec<FieldConflict>>> {
+    let calls = [dry_run(target, objects, false), dry_run(target, checked, true)];
+    let replies =
+        tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
+
+    let Some(reason) = replies.iter().find_map(refused) else {
+        return Ok(Some(parse_conflicts(&replies[0].stderr)));
+    };
+    if !is_caused_by_old_field(tools, target, checked, &reason)? {
+        return Err(rejected(&reason).into());
+    }
+
+    let about_other_objects =
+        replies[1].stderr.lines().filter(|line| !line.contains("StatefulSet"));
+    match first_refusal(about_other_objects) {
+        Some(reason) => Err(rejected(&reason).into()),
+        None => Ok(None),
+    }
+}
+
+/// Whether the new StatefulSet is invalid only together with a field of the old one, such as a
+/// `value` that a `valueFrom` replaces. Server-side apply keeps such a field if Helm 3 or another
+/// program has written it.
+fn is_caused_by_old_field(
+    tools: &CommandRunner,
+    target: &Target,
+    objects: &str,
+    reason: &str,
+) -> Result<bool> {
+    let has_exclusive_fields = reason.contains("may not be specified when")
+        || reason.contains("may not specify more than");
+    if !has_exclusive_fields || !reason.contains("StatefulSet") {
+        return Ok(false);
+    }
+
+    let reply = tools.run(&kubectl::dry_run_replace(target, objects), &SecretStore::default())?;
+    let accepted = format!("statefulset.apps/{}", target.stateful_set);
+    Ok(reply.stdout.lines().any(|line| line == accepted))
+}
+
+/// Whether Helm uses server-side apply. Helm 4 does, unless Helm 3 has installed the release.
+fn uses_server_side_apply(tools: &CommandRunner, target: &Target) -> Result<bool> {
+    let reply = tools.run(&helm::metadata(target), &SecretStore::default())?;
+    // Helm before 3.13 does not know this command, and complains about its `--output`.
+    if reply.stderr.contains("unknown flag") {
+        return Ok(false);
+    }
+    Ok(helm::parse_json::<Value>("helm get metadata", &reply)?["applyMethod"] == "ssa")
+}
+
+fn dry_run(target: &Target, objects: &str, forced: bool) -> CommandSpec {
+    kubectl::dry_run_apply(target, vec![StdinPart::Text(objects.to_owned())], forced)
+}
+
+fn is_stateful_set(object: &Value) -> bool {
+    objects::kind(object) == "StatefulSet"
+}

@@ -1,0 +1,68 @@
+//! The objects that a profile results in, for the commands that show or check them.
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::render::render_chart;
+use crate::chart::ChartRef;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::{self, hooks};
+use crate::kube::{kubectl, objects};
+use crate::live::state::ClusterState;
+use crate::profile::{Profile, Release};
+use crate::system::process::Program;
+use crate::system::yaml;
+use crate::text::{Command, mqctl};
+
+/// The objects of the release, and where mqctl got them from.
+pub(crate) enum ObjectSource {
+    ByHelm(Vec<Value>),
+    /// Helm is not on PATH.
+    ByNames,
+    /// Helm could not read the chart, for this reason.
+    Unreached(String),
+    /// Helm refused to render the chart, with this error.
+    Refused(String),
+}
+
+/// Renders the objects with `helm template`, which needs no cluster. Without Helm, only the names
+/// are known.
+pub(crate) fn render_objects(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<ObjectSource> {
+    if context.tools.require_installed(&Program::Helm).is_err() {
+        return Ok(ObjectSource::ByNames);
+    }
+    if let ChartRef::External(chart) = &release.profile.chart
+        && let Some(reason) = &chart.metadata_error
+    {
+        return Ok(ObjectSource::Unreached(reason.clone()));
+    }
+
+    let reply = render_chart(&context.tools, &context.cache()?, release, state)?;
+    if !reply.success() {
+        let failure = kubectl::from_output("helm template", &reply);
+        return Ok(ObjectSource::Refused(failure.to_string()));
+    }
+
+    // Only `helm test` creates the objects of test hooks.
+    let mut rendered = yaml::parse_documents(&reply.stdout);
+    rendered.retain(|object| objects::annotation(object, hooks::ANNOTATION) != Some("test"));
+    Ok(ObjectSource::ByHelm(rendered))
+}
+
+pub(crate) fn refusal(reason: &str, profile: &Profile) -> Failure {
+    let show_values = match &profile.chart {
+        ChartRef::Builtin => mqctl!["chart", "values"].offline(),
+        ChartRef::External(chart) => {
+            Command::new(["helm"]).args(helm::show("values", &chart.source()).args)
+        }
+    };
+
+    let text = format!("{}: the chart rejects these settings: {reason}", profile.path.display());
+    Failure::new(ErrorKind::InvalidProfile, text)
+        .hint(show_values.comment("lists the possible `values`"))
+}

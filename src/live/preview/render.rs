@@ -1,0 +1,59 @@
+//! Renders the chart of a release that need not be installed.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use serde_json::Value;
+
+use crate::live::state::ClusterState;
+use crate::profile::{Profile, Release};
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, StdinPart};
+use crate::system::secret::SecretStore;
+use crate::{chart, helm};
+
+/// Runs `helm template` with the values of the profile. That command does not ask the cluster, so
+/// `state` tells it the platform.
+///
+/// # Errors
+/// The built-in chart cannot be written to the cache, or Helm cannot be started.
+pub(crate) fn render_chart(
+    tools: &CommandRunner,
+    cache: &Path,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<CommandOutput> {
+    let call = template_call(cache, release, state, &release.profile.chart_values())?;
+    tools.run(&call, &SecretStore::default())
+}
+
+/// The command of `render_chart` for other values, and writes the built-in chart to the cache.
+pub(crate) fn template_call(
+    cache: &Path,
+    release: &Release,
+    state: &ClusterState,
+    values: &Value,
+) -> Result<CommandSpec> {
+    let Release { profile, target, .. } = release;
+    let source = profile.chart_source(cache);
+    if profile.uses_embedded_chart() {
+        chart::extract(profile.embedded, Path::new(&source.reference))
+            .context("cannot write the built-in chart")?;
+    }
+
+    let call = helm::template(target, &source, vec![StdinPart::Text(values.to_string())]);
+    Ok(if state.assigns_users { helm::for_openshift(call) } else { call })
+}
+
+/// The values for the chart, with the immutable settings of the existing release.
+pub(crate) fn chart_values(profile: &Profile, state: &ClusterState) -> Value {
+    let mut values = profile.chart_values_for(state.stateful_set.as_ref().map(|set| set.parallel));
+
+    // The chart cannot look up the volumes in a dry run.
+    for (key, recorded) in state.volume_settings() {
+        if values[key].as_str().is_none_or(str::is_empty) && profile.builtin_default(key).is_some()
+        {
+            values[key] = recorded.into();
+        }
+    }
+    values
+}

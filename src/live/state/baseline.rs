@@ -1,0 +1,153 @@
+//! The state for which a plan was made. A plan may wait at its prompt for hours, and other
+//! processes may change the release meanwhile. So mqctl repeats the reads before the first change,
+//! and compares the answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::{BrokerPod, PodState};
+use crate::chart::ResourceNames;
+use crate::helm;
+use crate::kube::{kubectl, objects};
+use crate::live::journal::{Journal, StoredJournal};
+use crate::live::observe::require_readable;
+use crate::system::digest;
+use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program};
+use crate::system::secret::SecretStore;
+
+/// The beginning of the name of the digest that tells whether a pod has started, also if it serves
+/// no clients.
+const START_OF: &str = "the start of ";
+
+/// The reads that a plan rests on, and a digest of each object that they found. The default rests
+/// on nothing.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Baseline(Option<Reading>);
+
+#[derive(Clone, Debug, PartialEq)]
+struct Reading {
+    release: String,
+    names: ResourceNames,
+    calls: Vec<CommandSpec>,
+    /// The key is the name for the user, such as `StatefulSet prodmq`.
+    digests: BTreeMap<String, String>,
+}
+
+impl Baseline {
+    /// Records the replies to `helm list` and `kubectl get`, which are in the order of the calls.
+    pub(crate) fn new(
+        release: &str,
+        names: &ResourceNames,
+        calls: &[CommandSpec],
+        replies: &[CommandOutput],
+    ) -> Result<Self> {
+        let mut reading = Reading {
+            release: release.to_owned(),
+            names: names.clone(),
+            calls: calls.to_vec(),
+            digests: BTreeMap::new(),
+        };
+        reading.digests = reading.digests_of(replies)?;
+        Ok(Self(Some(reading)))
+    }
+
+    /// Repeats the reads, and names the objects that were created, changed or deleted since.
+    ///
+    /// A broker that has started but serves no clients counts only if `is_destructive`: it may have
+    /// brought back the data that the plan gives up. For other plans it would only make mqctl plan
+    /// again all through a boot.
+    ///
+    /// # Errors
+    /// A read fails. An unknown state never counts as unchanged.
+    pub(crate) fn fetch_changes(
+        &self,
+        tools: &CommandRunner,
+        is_destructive: bool,
+    ) -> Result<Vec<String>> {
+        let Some(before) = &self.0 else { return Ok(Vec::new()) };
+
+        let replies = tools.run_all(&before.calls, &SecretStore::default());
+        let now = before.digests_of(&replies.into_iter().collect::<Result<Vec<_>>>()?)?;
+
+        let names: BTreeSet<&String> = before.digests.keys().chain(now.keys()).collect();
+        Ok(names
+            .into_iter()
+            .filter(|name| is_destructive || !name.starts_with(START_OF))
+            .filter(|&name| before.digests.get(name) != now.get(name))
+            .cloned()
+            .collect())
+    }
+}
+
+impl Reading {
+    fn digests_of(&self, replies: &[CommandOutput]) -> Result<BTreeMap<String, String>> {
+        let mut facts = BTreeMap::new();
+        for (call, reply) in self.calls.iter().zip(replies) {
+            if call.program == Program::Helm {
+                if let Some(release) = helm::read_list(reply)? {
+                    let fact = json!([release.revision, release.status]);
+                    facts.insert("the Helm release".to_owned(), fact);
+                }
+                continue;
+            }
+
+            require_readable(reply)?;
+            for object in kubectl::items(reply) {
+                let name = objects::name(&object);
+                if objects::kind(&object) == "Pod" && self.names.is_broker_pod(name) {
+                    // A pod that crashes or boots changes all the time, so only these two steps
+                    // count.
+                    let pod = BrokerPod::read(&object, &self.names.container)?;
+                    if pod.is_running() || pod.restarts > 0 {
+                        facts.insert(format!("{START_OF}{name}"), json!(pod.uid));
+                    }
+                    if pod.state == PodState::Ready {
+                        facts.insert(format!("Pod {name}"), json!(pod.uid));
+                    }
+                } else if let Some(fact) = self.relevant_part(&object) {
+                    facts.insert(format!("{} {name}", objects::kind(&object)), fact);
+                }
+            }
+        }
+
+        // A plan must not contain the data of a Secret.
+        let digest = |fact: Value| digest::sha256_prefix([fact.to_string().as_bytes()], 32);
+        Ok(facts.into_iter().map(|(name, fact)| (name, digest(fact))).collect())
+    }
+
+    /// Selects what a planner may have relied on. The `resourceVersion` would not do: controllers
+    /// change it with every update of the status.
+    fn relevant_part(&self, object: &Value) -> Option<Value> {
+        let name = objects::name(object);
+        let metadata = &object["metadata"];
+
+        // For a chart without the usual labels, the answer contains the whole namespace.
+        if !name.contains(&self.release) && !name.contains(&self.names.stateful_set) {
+            return None;
+        }
+
+        let content = match objects::kind(object) {
+            "Lease" | "Namespace" | "StorageClass" | "Pod" => return None,
+            // `recover` saves its evidence in this ConfigMap before it shows its plan.
+            "ConfigMap" if name == self.names.evidence => return None,
+            "ConfigMap" if name == self.names.journal => match StoredJournal::read(object) {
+                StoredJournal::Present { content, .. } => {
+                    let relevant = content.without_history();
+                    return (relevant != Journal::default()).then(|| json!(relevant));
+                }
+                _ => &object["data"],
+            },
+            // Kubernetes completes the rest of the `spec` when it binds the claim.
+            "PersistentVolumeClaim" => &object["spec"]["resources"],
+            "ConfigMap" | "Secret" => &object["data"],
+            _ => &object["spec"],
+        };
+
+        let annotations = metadata["annotations"].as_object().into_iter().flatten();
+        let notes: BTreeMap<_, _> =
+            annotations.filter(|(key, _)| key.starts_with("mqctl/")).collect();
+        Some(json!([metadata["uid"], metadata["deletionTimestamp"], notes, content]))
+    }
+}

@@ -1,0 +1,188 @@
+//! The Service for clients outside the cluster, as it exists in the cluster.
+
+use std::fmt;
+
+use serde_json::{Value, json};
+
+use super::ClusterState;
+use crate::kube::objects::{Service, ServicePort};
+use crate::profile::exposure::{ExposedPort, host_port};
+
+/// The annotation with a digest of what mqctl applied last. Fields that other programs added do not
+/// change it.
+pub const EXPOSURE_DIGEST: &str = "mqctl/exposed";
+
+/// The addresses and ports for clients outside the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExternalAddress {
+    /// The type of the Service.
+    kind: String,
+    addresses: Vec<String>,
+    /// The name and the number of each port.
+    ports: Vec<(String, u16)>,
+}
+
+impl ExternalAddress {
+    /// The address for clients; `None` until there is one. A node port is open on every Kubernetes
+    /// node. mqctl names the nodes that the brokers run on, because it finds these addresses in the
+    /// pods and needs no permission to read nodes.
+    pub fn from_service(service: &Service, nodes: &[String]) -> Option<Self> {
+        let kind = service.service_type().to_owned();
+        let is_node_port = kind == "NodePort";
+        let addresses =
+            if is_node_port { nodes.to_vec() } else { service.load_balancer_addresses() };
+
+        let mut ports = Vec::new();
+        for port in &service.spec.ports {
+            let number =
+                if is_node_port { port.node_port.filter(|&number| number > 0)? } else { port.port };
+            ports.push((port.name.clone(), number));
+        }
+
+        if addresses.is_empty() || ports.is_empty() {
+            return None;
+        }
+        Some(Self { kind, addresses, ports })
+    }
+
+    fn address(&self) -> &str {
+        self.addresses.first().map_or("", String::as_str)
+    }
+
+    /// One connection string for each port, with the first address and without a password.
+    pub fn urls(&self, user: &str) -> Vec<String> {
+        let mut urls = Vec::new();
+        for (name, number) in &self.ports {
+            if let Ok(port) = name.parse::<ExposedPort>() {
+                urls.push(port.url(user, self.address(), *number));
+            }
+        }
+        urls
+    }
+
+    /// Address and port for a connection test, and whether the port speaks AMQP. The plain AMQP
+    /// port is used if it is open.
+    pub fn test_address(&self) -> (&str, u16, bool) {
+        let amqp = self.ports.iter().find(|(name, _)| name == ExposedPort::AMQP.name());
+        let number = amqp.or(self.ports.first()).map_or(0, |(_, number)| *number);
+        (self.address(), number, amqp.is_some())
+    }
+
+    pub fn to_json(&self, user: &str) -> Value {
+        let ports: Vec<Value> =
+            self.ports.iter().map(|(name, number)| json!({"name": name, "port": number})).collect();
+        json!({
+            "type": self.kind,
+            "addresses": self.addresses,
+            "ports": ports,
+            "connections": self.urls(user),
+        })
+    }
+}
+
+/// Prints a text such as `LoadBalancer 192.168.1.39:5672`. If there are several ports, each one has
+/// its name.
+impl fmt::Display for ExternalAddress {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut ports = Vec::new();
+        for (name, number) in &self.ports {
+            let address = host_port(self.address(), *number);
+            ports.push(if self.ports.len() == 1 { address } else { format!("{name} {address}") });
+        }
+
+        write!(formatter, "{} {}", self.kind, ports.join(", "))?;
+        if self.addresses.len() > 1 {
+            write!(formatter, " and {} more", self.addresses.len() - 1)?;
+        }
+        Ok(())
+    }
+}
+
+impl ClusterState {
+    pub(crate) fn external_address(&self) -> Option<ExternalAddress> {
+        ExternalAddress::from_service(self.external.as_ref()?, &self.nodes)
+    }
+}
+
+/// The address and the permitted source ranges, as text for the status page.
+pub(crate) fn describe(service: &Service, nodes: &[String]) -> String {
+    let address = match ExternalAddress::from_service(service, nodes) {
+        Some(address) => address.to_string(),
+        None => format!("{}, no address yet", service.service_type()),
+    };
+    let ranges = &service.spec.load_balancer_source_ranges;
+    if ranges.is_empty() { address } else { format!("{address}  ({})", ranges.join(", ")) }
+}
+
+/// The port's name. If it does not lead to the broker's usual port, the text also contains both
+/// numbers.
+pub(crate) fn describe_port(port: &ServicePort) -> String {
+    let ServicePort { name, port, target_port, .. } = port;
+    let is_usual = name
+        .parse()
+        .is_ok_and(|usual: ExposedPort| usual.number() == *port && *target_port == *port);
+    if is_usual {
+        name.clone()
+    } else {
+        format!("{name} {port} to {}", target_port.as_u64().unwrap_or(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kube::objects;
+
+    fn service(kind: &str, status: &Value) -> Service {
+        objects::read(&json!({
+            "metadata": {"labels": {"app.kubernetes.io/managed-by": "mqctl"}},
+            "spec": {"type": kind, "ports": [
+                {"name": "amqp", "port": 5672, "targetPort": 5672, "nodePort": 31672},
+                {"name": "management", "port": 15672, "targetPort": 15672, "nodePort": 31567},
+            ]},
+            "status": status,
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn load_balancer_needs_an_address() {
+        let pending = service("LoadBalancer", &json!({"loadBalancer": {}}));
+        assert_eq!(ExternalAddress::from_service(&pending, &["10.0.0.1".into()]), None);
+        assert!(pending.is_managed_by_mqctl());
+
+        for ingress in [json!({"ip": "192.168.1.39"}), json!({"hostname": "192.168.1.39"})] {
+            let service = service("LoadBalancer", &json!({"loadBalancer": {"ingress": [ingress]}}));
+            let address = ExternalAddress::from_service(&service, &[]).unwrap();
+            assert_eq!(
+                address.to_string(),
+                "LoadBalancer amqp 192.168.1.39:5672, management 192.168.1.39:15672"
+            );
+            assert_eq!(
+                address.urls("app"),
+                ["amqp://app@192.168.1.39:5672", "http://192.168.1.39:15672"]
+            );
+            assert_eq!(address.test_address(), ("192.168.1.39", 5672, true));
+        }
+    }
+
+    #[test]
+    fn node_port_uses_the_addresses_of_the_nodes() {
+        let service = service("NodePort", &Value::Null);
+        assert_eq!(ExternalAddress::from_service(&service, &[]), None);
+        let address =
+            ExternalAddress::from_service(&service, &["10.0.0.1".into(), "10.0.0.2".into()])
+                .unwrap();
+        assert_eq!(
+            address.to_string(),
+            "NodePort amqp 10.0.0.1:31672, management 10.0.0.1:31567 and 1 more"
+        );
+        assert_eq!(address.test_address(), ("10.0.0.1", 31672, true));
+    }
+
+    #[test]
+    fn detects_services_of_other_programs_by_their_label() {
+        let service = json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": "Helm"}}});
+        assert!(!objects::read::<Service>(&service).unwrap().is_managed_by_mqctl());
+    }
+}

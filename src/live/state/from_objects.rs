@@ -1,0 +1,139 @@
+//! Sorts the objects that kubectl has returned into the state of a release.
+
+use serde_json::Value;
+
+use super::{BrokerPod, BrokerSet, ClusterState, Existence, RetiredSecrets, SecretAnnotations};
+use crate::chart::ResourceNames;
+use crate::error::Failure;
+use crate::helm::record;
+use crate::kube::objects::{self, Namespace, SecretObject, Service, rabbitmq_cluster};
+use crate::live::credentials::tls_secret::TlsSecret;
+use crate::live::journal::StoredJournal;
+use crate::system::secret::{SecretKind, SecretStore};
+
+/// Annotations by which `OpenShift` shows that it assigns user ids: the range of a namespace, and
+/// the security context constraint that accepted a pod.
+const OPENSHIFT_ANNOTATIONS: [&str; 2] = ["openshift.io/sa.scc.uid-range", "openshift.io/scc"];
+
+impl ClusterState {
+    /// Reads the state from these objects.
+    ///
+    /// # Errors
+    /// An object cannot be parsed.
+    pub fn from_objects(objects: &[Value], names: &ResourceNames) -> Result<Self, Failure> {
+        let mut state = Self::default();
+        for object in objects {
+            state.add_object(object, names)?;
+        }
+
+        state.retain_release_volumes(names);
+        state.reconcile_journal();
+        if let Some(in_use) = &state.secret {
+            state.retired.exclude_in_use(in_use);
+        }
+        Ok(state)
+    }
+
+    /// Adds one object to the state. Other objects with the release's label, which the chart
+    /// created for other purposes, are ignored.
+    fn add_object(&mut self, object: &Value, names: &ResourceNames) -> Result<(), Failure> {
+        self.assigns_users |=
+            OPENSHIFT_ANNOTATIONS.iter().any(|key| objects::annotation(object, key).is_some());
+
+        let name = objects::name(object);
+        match objects::kind(object) {
+            "StatefulSet" | "Deployment" if name == names.stateful_set => {
+                self.stateful_set = Some(BrokerSet::read(object)?);
+            }
+            rabbitmq_cluster::KIND => self.rabbitmq_cluster = Some(objects::read(object)?),
+            "Pod" if names.volume_readers.iter().any(|reader| name == reader) => {
+                self.helper_pods.push(name.to_owned());
+            }
+            "Pod" if names.is_broker_pod(name) => {
+                self.add_pod(BrokerPod::read(object, &names.container)?);
+            }
+            "PersistentVolumeClaim" => self.claims.push(objects::read(object)?),
+            "ConfigMap" if name == names.start_gate => self.pods_held_back = true,
+            "ConfigMap" if name == names.journal => {
+                self.stored_journal = StoredJournal::read(object);
+            }
+            "ConfigMap" if name == names.evidence => {
+                self.evidence = Existence::Present(objects::read(object)?);
+            }
+            "Service" => self.add_service(objects::read(object)?, names),
+            "Secret" => self.add_secret(object, names)?,
+            "Lease" if name == names.lease => self.lease = Some(objects::read(object)?),
+            "Namespace" => {
+                self.namespace = Existence::Present(());
+                self.namespace_deletion = objects::read::<Namespace>(object)?.deletion_blockers();
+            }
+            "StorageClass" => self.storage_class = Existence::Present(()),
+            "CronJob" => self.backup_job = Some(objects::read(object)?),
+            "Event" => self.events.push(objects::read(object)?),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn add_pod(&mut self, pod: BrokerPod) {
+        if let Some(address) = &pod.object.status.host_ip
+            && !self.nodes.contains(address)
+        {
+            self.nodes.push(address.clone());
+        }
+        self.pods.push(pod);
+    }
+
+    fn add_service(&mut self, service: Service, names: &ResourceNames) {
+        let name = service.metadata.name.clone();
+        if name == names.external_service {
+            self.external = Some(service);
+            return;
+        }
+
+        if name == names.headless_service() {
+            self.hides_not_ready_pods |= service.hides_not_ready_pods();
+        }
+        if name == names.client_service() {
+            self.client_service = Some(service.clone());
+        }
+        if !service.metadata.is_owned_by(rabbitmq_cluster::KIND) {
+            self.service_without_operator = Some(name.clone());
+        }
+        if matches!(service.service_type(), "NodePort" | "LoadBalancer") {
+            self.open_services.push(service);
+        }
+        self.services.push(name);
+    }
+
+    fn add_secret(&mut self, object: &Value, names: &ResourceNames) -> Result<(), Failure> {
+        let name = objects::name(object);
+        if name == names.secret {
+            let secret = objects::read(object)?;
+            self.secret_annotations = SecretAnnotations::from_secret(&secret);
+            self.secret = Some(read_secret(&secret));
+        } else if name == names.secret_values {
+            self.secret_values = objects::read::<SecretObject>(object)?.texts();
+        } else if name == names.user_passwords {
+            self.user_passwords = Some(objects::read::<SecretObject>(object)?.texts());
+        } else if name == names.retired {
+            self.retired = RetiredSecrets::read(&objects::read(object)?);
+        } else if name.starts_with(&record::copies_of(&names.lease)) {
+            self.copies.push(name.to_owned());
+        } else {
+            self.tls_secrets.push(TlsSecret::from_secret(&objects::read(object)?));
+        }
+        Ok(())
+    }
+}
+
+/// Reads the Erlang cookie and the password from mqctl's Secret, and those of a rotation.
+pub(crate) fn read_secret(object: &SecretObject) -> SecretStore {
+    let mut secrets = SecretStore::default();
+    for kind in SecretKind::BOTH.into_iter().flat_map(|kind| [kind, kind.next()]) {
+        if let Some(secret) = object.decode(kind.secret_key()) {
+            secrets.insert(kind, secret);
+        }
+    }
+    secrets
+}

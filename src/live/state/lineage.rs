@@ -1,0 +1,164 @@
+//! Finds out whether data has been lost since a backup.
+//!
+//! The first backup writes an ID into each broker's data folder. The ID goes wherever the data goes,
+//! so it survives a restore or a move to another volume, but not a volume that is replaced or wiped.
+//! Each backup records the IDs, and passes the losses that it knows of on to the next one.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use strum::Display;
+
+use super::ClusterState;
+use super::backup::{BackupId, BackupNote};
+use crate::live::MAX_BROKERS;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::is_dns_name;
+
+const DAY: i64 = 86_400;
+/// For this many seconds after a backup has noticed a loss, mqctl recommends the one from before it.
+pub(crate) const RECOMMENDED_FOR: i64 = 7 * DAY;
+/// For this many seconds, `restore` needs an ID, and a later loss doesn't end the protection.
+pub(crate) const RECENT_FOR: i64 = 30 * DAY;
+
+/// A lineage is also stored in the journal, where room is limited.
+const MAX_LOSSES: usize = 20;
+const MAX_BYTES: usize = 64 << 10;
+
+/// Whose data a backup contains, and which losses came before it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Lineage {
+    pub(crate) brokers: Vec<BrokerData>,
+    /// The latest loss comes first.
+    pub(crate) losses: Vec<DataLoss>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct BrokerData {
+    pub(crate) pod: String,
+    /// The ID of the backup that first marked this data.
+    pub(crate) data_id: BackupId,
+    /// The broker has messages that aren't replicated to any other.
+    pub(crate) has_sole_copies: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct DataLoss {
+    /// The last backup from before the loss.
+    pub(crate) backup: BackupNote,
+    pub(crate) cause: Cause,
+    pub(crate) noticed: Timestamp,
+}
+
+#[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Cause {
+    #[strum(to_string = "the brokers started over with empty volumes")]
+    AllVolumes,
+    #[strum(to_string = "a broker with unreplicated messages started over with an empty volume")]
+    OneVolume,
+    #[strum(to_string = "a command reported missing data, or a recovery gave up messages")]
+    Command,
+    #[strum(to_string = "the queues that held most of the messages were deleted")]
+    DeletedQueues,
+}
+
+impl Lineage {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.brokers.is_empty() && self.losses.is_empty()
+    }
+
+    pub(crate) fn is_valid(&self) -> bool {
+        self.brokers.len() <= MAX_BROKERS as usize
+            && self.brokers.iter().all(|broker| is_dns_name(&broker.pod))
+            && serde_json::to_vec(self).is_ok_and(|json| json.len() <= MAX_BYTES)
+    }
+}
+
+impl DataLoss {
+    pub(crate) fn new(backup: &BackupNote, cause: Cause, noticed: Timestamp) -> Self {
+        Self { backup: backup.without_lineage(), cause, noticed }
+    }
+
+    fn is_within(&self, seconds: i64, now: Timestamp) -> bool {
+        now < self.noticed.plus(seconds)
+    }
+}
+
+/// The release as it is now, for a comparison with its backups.
+pub(crate) struct CurrentData<'a> {
+    pub(crate) state: &'a ClusterState,
+    /// What each broker that has answered reports, by pod.
+    pub(crate) data_ids: BTreeMap<&'a str, &'a str>,
+    pub(crate) now: Timestamp,
+}
+
+impl CurrentData<'_> {
+    /// The loss whose backup mqctl recommends, going by the last backup in the journal.
+    pub(crate) fn recent_loss(&self) -> Option<DataLoss> {
+        let losses = self.losses(self.state.journal.last_backup.as_ref()?);
+        best_to_restore(&losses, RECOMMENDED_FOR, self.now).cloned()
+    }
+
+    /// The losses that this backup knows of, and the one that has happened since, if any.
+    pub(crate) fn losses(&self, backup: &BackupNote) -> Vec<DataLoss> {
+        let has_command_lost_data = self.state.journal.has_lost_data_since(backup.time);
+        let cause = self.lost_volumes(backup).or(has_command_lost_data.then_some(Cause::Command));
+
+        let new = cause.map(|cause| DataLoss::new(backup, cause, self.now));
+        new.into_iter().chain(backup.lineage.losses.iter().cloned()).collect()
+    }
+
+    /// Brokers that were added or removed since the backup don't count.
+    fn lost_volumes(&self, backup: &BackupNote) -> Option<Cause> {
+        let brokers = backup.lineage.brokers.iter();
+        let (intact, lost): (Vec<&BrokerData>, Vec<_>) = brokers
+            .filter(|broker| self.data_ids.contains_key(broker.pod.as_str()))
+            .partition(|broker| self.data_ids[broker.pod.as_str()] == broker.data_id.as_str());
+
+        // Older backups have no IDs, and brokers that are down report none.
+        if intact.is_empty() && lost.is_empty() {
+            let is_replaced = self.state.has_only_volumes_newer_than(backup.time)
+                && !self.state.journal.was_restored_since(backup.time);
+            return is_replaced.then_some(Cause::AllVolumes);
+        }
+
+        let replicas = self.state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
+        if intact.is_empty() && self.data_ids.len() >= replicas {
+            return Some(Cause::AllVolumes);
+        }
+        lost.iter().any(|broker| broker.has_sole_copies).then_some(Cause::OneVolume)
+    }
+}
+
+impl ClusterState {
+    pub(crate) fn has_only_volumes_newer_than(&self, time: Timestamp) -> bool {
+        let oldest = self.claims.iter().map(|claim| Timestamp::read(claim.data_since())).min();
+        oldest.flatten() > Some(time)
+    }
+}
+
+/// The losses that a new backup passes on: the latest one, and all recent ones.
+pub(crate) fn to_remember(mut losses: Vec<DataLoss>, now: Timestamp) -> Vec<DataLoss> {
+    losses.sort_by_key(|loss| (Reverse(loss.backup.id.clone()), loss.noticed));
+    losses.dedup_by(|one, other| one.backup.id == other.backup.id);
+
+    let earlier = losses.split_off(losses.len().min(1));
+    losses.extend(earlier.into_iter().filter(|loss| loss.is_within(RECENT_FOR, now)));
+    losses.truncate(MAX_LOSSES);
+    losses
+}
+
+/// Chooses among the losses of the last `seconds`. After two losses in a row, the backup between
+/// them may be empty, so one with messages is preferred to a later one without.
+pub(crate) fn best_to_restore(
+    losses: &[DataLoss],
+    seconds: i64,
+    now: Timestamp,
+) -> Option<&DataLoss> {
+    let recent = losses.iter().filter(|loss| loss.is_within(seconds, now));
+    recent.max_by_key(|loss| (loss.backup.messages > 0, &loss.backup.id))
+}

@@ -1,0 +1,332 @@
+//! The state of a release in the cluster at one moment. `observe` fetches it.
+
+use std::collections::BTreeMap;
+
+use super::MAX_BROKERS;
+use super::credentials::tls_secret::TlsSecret;
+use super::credentials::users::UserState;
+use super::journal::{Journal, Migration, StoredJournal};
+use crate::chart::ResourceNames;
+use crate::helm::HelmRelease;
+use crate::kube::gitops::GitSync;
+use crate::kube::lease::Lease;
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::rabbitmq_cluster::RabbitmqCluster;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::kube::objects::{ConfigMap, Event, Service, ServicePort};
+use crate::kube::owner::Owners;
+use crate::kube::target::Target;
+use crate::profile::Profile;
+use crate::rabbitmq::versions::Series;
+use crate::system::secret::SecretStore;
+use crate::system::secret::references::SecretValues;
+
+pub use super::credentials::retired::RetiredSecrets;
+pub use crate::kube::objects::VolumeClaim;
+pub use baseline::Baseline;
+pub(crate) use from_objects::read_secret;
+pub use helm_records::UnusableRecord;
+pub use pod::{BrokerPod, PodState, VolumeNode};
+pub use scaled_to_zero::ScaledToZero;
+pub(crate) use secret_annotations::is_tag;
+pub use secret_annotations::{COPIES_ANNOTATION, IMAGE_TAG, SecretAnnotations};
+pub use stateful_set::BrokerSet;
+pub use unfinished::Unfinished;
+
+pub mod backup;
+mod baseline;
+pub mod external_service;
+mod from_objects;
+pub(crate) mod helm_records;
+pub mod lineage;
+pub(crate) mod operator;
+pub(crate) mod pod;
+mod pod_template;
+mod rebuild;
+mod scaled_to_zero;
+mod secret_annotations;
+mod stateful_set;
+#[cfg(test)]
+mod tests;
+mod unfinished;
+pub(crate) mod volume_claim;
+pub(crate) mod volume_settings;
+
+/// The objects of one release, at one moment.
+///
+/// An observation always reads all of them. If a read may be skipped or refused, its field is an
+/// [`Existence`], so that it can't be mistaken for a missing object.
+#[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent observation")]
+pub struct ClusterState {
+    pub stateful_set: Option<BrokerSet>,
+    /// Only releases with `chart: operator` have one.
+    pub rabbitmq_cluster: Option<RabbitmqCluster>,
+    /// The pods of all brokers that the release has or that its profile asks for.
+    pub pods: Vec<BrokerPod>,
+    /// The addresses of the Kubernetes nodes that `pods` run on.
+    pub nodes: Vec<String>,
+    /// The volume claims of the same brokers.
+    pub claims: Vec<VolumeClaim>,
+    /// The names of the chart's Services.
+    pub services: Vec<String>,
+    /// One of the `services` that no RabbitmqCluster owns.
+    pub service_without_operator: Option<String>,
+    /// The Service for clients inside the cluster.
+    pub client_service: Option<Service>,
+    /// Whether the headless Service publishes only ready pods.
+    pub hides_not_ready_pods: bool,
+    /// The chart's Services that clients outside the cluster can reach.
+    pub open_services: Vec<Service>,
+    /// The Service with the name of mqctl's external Service, even if another program created it.
+    pub external: Option<Service>,
+    /// The secrets in mqctl's own Secret. It is `None` if that does not exist, and after
+    /// `credentials::check_against_cluster` has taken them.
+    pub secret: Option<SecretStore>,
+    /// The metadata of mqctl's own Secret.
+    pub secret_annotations: SecretAnnotations,
+    /// The secret values of the chart. They are read only if the profile has some.
+    pub secret_values: SecretValues,
+    /// The generated passwords of `users`. They are read only if the profile has some.
+    pub user_passwords: Option<SecretValues>,
+    /// The secrets that the release had before its present ones.
+    pub retired: RetiredSecrets,
+    /// The certificates in all other Secrets that were read.
+    pub tls_secrets: Vec<TlsSecret>,
+    /// The Lease of the mqctl process that is changing the release. It is also `None` if the user
+    /// may not read it.
+    pub lease: Option<Lease>,
+    /// Whether the platform assigns the user ids of a namespace and refuses all others.
+    pub assigns_users: bool,
+    pub namespace: Existence,
+    /// What the deletion of the namespace waits for, as Kubernetes reports it; `None` if it is not
+    /// being deleted.
+    pub namespace_deletion: Option<String>,
+    /// `Unknown` unless the query names a StorageClass.
+    pub storage_class: Existence,
+    /// The StorageClasses that exist, if the requested one is missing.
+    pub storage_classes: Option<Vec<String>>,
+    /// It is read only if the profile has a schedule.
+    pub backup_job: Option<backup::BackupJob>,
+    /// What the journal says, as far as it is valid and still applies. It's empty unless
+    /// `stored_journal` is present.
+    pub journal: Journal,
+    pub stored_journal: StoredJournal,
+    /// mqctl's own ConfigMap with the saved evidence of an outage.
+    pub evidence: Existence<ConfigMap>,
+    /// Whether the start gate holds pods back.
+    pub pods_held_back: bool,
+    /// The helper pods that exist. They may belong to another mqctl process that is still running.
+    pub helper_pods: Vec<String>,
+    /// The Secrets with copies of Helm's release records. They count as leftovers.
+    pub copies: Vec<String>,
+    /// The claims that a deleted release had with another chart.
+    pub former_claims: Vec<String>,
+    /// The Argo CD or Flux object that would undo changes of the StatefulSet.
+    pub git_sync: Option<GitSync>,
+
+    /// `Unknown` if the query has left Helm out, or if `status` or `doctor` couldn't ask it.
+    pub release: Existence<HelmRelease>,
+    /// Whether a rollback of an interrupted upgrade may change the number of brokers.
+    pub rollback_may_scale: bool,
+    /// The permissions of the query that the user lacks, such as `create statefulsets`. It is also
+    /// empty if the API server did not answer.
+    pub denied: Vec<String>,
+    /// Tells later whether the release is still in this state. `status` and `doctor` record none.
+    pub baseline: Baseline,
+    /// Who has created each object that the query has read by name.
+    pub owners: Owners,
+
+    // No operation depends on these. Each belongs to the commands that fill it.
+    /// The state of the profile's `users`. From `users::fetch`, for `install`, `upgrade`, `plan`
+    /// and `rebuild`.
+    pub users: Option<UserState>,
+    /// A release record that Helm cannot use. Only `doctor` looks for it.
+    pub unusable_record: Option<UnusableRecord>,
+    /// The events of the namespace and of the nodes. Only `doctor` fetches them, and only if a pod
+    /// is not ready.
+    pub events: Vec<Event>,
+    /// What the volumes of a backup had recorded. `backup restore` sets this for its installation.
+    pub restored_annotations: Option<BTreeMap<String, String>>,
+}
+
+/// Whether an object exists, and its content if that matters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Existence<T = ()> {
+    Present(T),
+    Missing,
+    /// It wasn't read, for example because the user lacks the permission.
+    #[default]
+    Unknown,
+}
+
+impl<T> Existence<T> {
+    /// The result of a read that has succeeded.
+    pub fn read(found: Option<T>) -> Self {
+        found.map_or(Self::Missing, Self::Present)
+    }
+
+    pub fn get(&self) -> Option<&T> {
+        match self {
+            Self::Present(object) => Some(object),
+            Self::Missing | Self::Unknown => None,
+        }
+    }
+
+    pub fn is_present(&self) -> bool {
+        matches!(self, Self::Present(_))
+    }
+
+    pub fn is_missing(&self) -> bool {
+        matches!(self, Self::Missing)
+    }
+}
+
+impl ClusterState {
+    /// Whether the release is installed, and has no broker or one that is not ready.
+    pub(crate) fn is_outage(&self) -> bool {
+        self.release.is_present() && self.ready().count() < self.pods.len().max(1)
+    }
+
+    pub fn stateful_set_spec(&self) -> Option<&StatefulSetSpec> {
+        Some(&self.stateful_set.as_ref()?.spec)
+    }
+
+    pub fn client_ports(&self) -> &[ServicePort] {
+        self.client_service.as_ref().map_or(&[], |service| &service.spec.ports)
+    }
+
+    pub fn pod_spec(&self) -> Option<&PodSpec> {
+        self.stateful_set.as_ref().map(BrokerSet::pod_spec)
+    }
+
+    /// Whether the release has a StatefulSet or volumes. Volumes count because they may contain
+    /// data of an earlier installation.
+    pub fn has_existing_data(&self) -> bool {
+        self.stateful_set.is_some() || !self.claims.is_empty()
+    }
+
+    /// The chart that installed the release, if it is not the profile's chart. A Helm record that
+    /// names no chart is ignored.
+    pub(crate) fn foreign_chart(&self, profile: &Profile) -> Option<&str> {
+        let chart = self.release.get().filter(|_| profile.discovered.is_none())?.chart.as_str();
+        (!chart.is_empty() && !profile.uses_chart(chart)).then_some(chart)
+    }
+
+    /// Masks these secrets in a text, and those of mqctl's Secret.
+    pub(crate) fn redact(&self, local: &SecretStore, text: &str) -> String {
+        let text = local.redact(text);
+        match &self.secret {
+            Some(in_cluster) => in_cluster.redact(&text),
+            None => text,
+        }
+    }
+
+    /// The release to which the messages are being moved.
+    pub fn migration(&self) -> Option<&Migration> {
+        self.journal.migration.as_ref()
+    }
+
+    /// The strategy of an unfinished recovery.
+    pub fn recovery(&self) -> Option<String> {
+        Some(self.journal.recovery.as_ref()?.strategy.word().to_owned())
+    }
+
+    /// The pods that the profile or the StatefulSet requests.
+    pub fn expected_pods(&self, names: &ResourceNames) -> Vec<String> {
+        let replicas = self.stateful_set.as_ref().map_or(0, |set| set.replicas);
+        let replicas = replicas.min(MAX_BROKERS) as usize;
+        let more =
+            (names.pods.len()..replicas).map(|ordinal| format!("{}-{ordinal}", names.stateful_set));
+        names.pods.iter().cloned().chain(more).collect()
+    }
+
+    /// The pods whose broker container runs, so that mqctl can ask the broker.
+    pub fn running(&self) -> impl Iterator<Item = &str> {
+        self.pods.iter().filter(|pod| pod.is_running()).map(|pod| pod.name.as_str())
+    }
+
+    /// The pods that serve clients.
+    pub(crate) fn ready(&self) -> impl Iterator<Item = &str> {
+        self.pods.iter().filter(|pod| pod.state == PodState::Ready).map(|pod| pod.name.as_str())
+    }
+
+    /// The names of the pods whose nodes do not answer.
+    pub(crate) fn lost_pods(&self) -> Vec<&str> {
+        let lost = self.pods.iter().filter(|pod| pod.state == PodState::NodeLost);
+        lost.map(|pod| pod.name.as_str()).collect()
+    }
+
+    /// The target without the [`Self::lost_pods`], whose logs kubectl would wait for.
+    pub(crate) fn reachable(&self, target: &Target) -> Target {
+        let mut target = target.clone();
+        for pod in self.lost_pods() {
+            target.broker_selector += &format!(",statefulset.kubernetes.io/pod-name!={pod}");
+        }
+        target
+    }
+
+    /// The pods that cannot start where their volumes are.
+    pub(crate) fn stranded_pods(&self) -> impl Iterator<Item = &BrokerPod> {
+        self.pods.iter().filter(|pod| pod.state == PodState::NodeLost || pod.has_lost_its_node())
+    }
+
+    /// The names of the pods whose broker container has restarted more than once.
+    pub(crate) fn restarting_pods(&self) -> Vec<&str> {
+        self.pods.iter().filter(|pod| pod.restarts > 1).map(|pod| pod.name.as_str()).collect()
+    }
+
+    /// The tag of the image that the volumes belong to; `None` if no broker can have written to
+    /// them.
+    pub fn volume_image(&self) -> Option<&str> {
+        if let Some(booted) = &self.secret_annotations.booted {
+            return Some(booted);
+        }
+        if let Some(serving) = self.oldest_tag(|pod| pod.state == PodState::Ready) {
+            return Some(serving);
+        }
+        if let Some(intended) = &self.secret_annotations.tag
+            && !self.never_ran()
+        {
+            return Some(intended);
+        }
+
+        // Without mqctl's notes, only the pods tell.
+        self.oldest_tag(|pod| pod.is_running() || pod.restarts > 0)
+    }
+
+    /// During an upgrade the pods have two versions, and the older one counts.
+    fn oldest_tag(&self, has_run: fn(&BrokerPod) -> bool) -> Option<&str> {
+        self.pods
+            .iter()
+            .filter(|pod| has_run(pod))
+            .filter_map(BrokerPod::tag)
+            .min_by_key(|tag| Series::parse(tag))
+    }
+
+    /// Whether no broker can have run yet: it is the first revision, its volumes are new, and its
+    /// image was never pulled.
+    fn never_ran(&self) -> bool {
+        let Some(set) = &self.stateful_set else { return false };
+
+        let is_first_revision = self.release.get().is_some_and(|release| release.revision == "1");
+        let has_new_volumes =
+            self.claims.iter().all(|claim| claim.metadata.creation_timestamp >= set.created);
+        let lacks_image = self
+            .pods
+            .iter()
+            .all(|pod| matches!(pod.state, PodState::ImagePullFailed(_)) && pod.restarts == 0);
+
+        is_first_revision && has_new_volumes && !self.pods.is_empty() && lacks_image
+    }
+
+    /// Whether this image tag has another series of RabbitMQ than the volumes.
+    pub(crate) fn is_other_series(&self, tag: &str) -> bool {
+        self.volume_image().is_some_and(|existing| Series::parse(existing) != Series::parse(tag))
+    }
+
+    /// The image tag that mqctl's Secret contains, or else the tag of the pods.
+    pub fn image_tag(&self) -> Option<&str> {
+        self.secret_annotations.tag.as_deref().or_else(|| self.pods.iter().find_map(BrokerPod::tag))
+    }
+}

@@ -1,0 +1,248 @@
+//! The operation that an earlier mqctl process has left half done, and the ways out.
+
+use serde_json::{Value, json};
+
+use super::ClusterState;
+use crate::context::operation::OperationKind;
+use crate::diagnosis::finding::{Finding, with_remark};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::live::journal::{Operation, Outcome};
+use crate::profile::Profile;
+use crate::system::secret::SecretKind::{self, NextPassword};
+use crate::system::timestamp::Timestamp;
+use crate::text::{Command, Text, mqctl, text};
+
+/// An operation that is half done, and that no running process works on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unfinished {
+    pub kind: OperationKind,
+    /// A sentence such as "an upgrade of `prodmq` was interrupted".
+    pub description: String,
+    pub finish: Command,
+    pub abandon: Command,
+}
+
+impl ClusterState {
+    /// The operation that is half done. `None` while a running process holds the Lease.
+    pub fn unfinished(&self, profile: &Profile) -> Option<Unfinished> {
+        self.unfinished_of(&profile.name, profile.release.as_str())
+    }
+
+    /// The same, by the names of the profile and of its release.
+    pub(crate) fn unfinished_of(&self, name: &str, release: &str) -> Option<Unfinished> {
+        if self.lease.as_ref().is_some_and(|lease| !lease.is_expired) {
+            return None;
+        }
+        Some(Unfinished::new(self.operation()?, self, name, release))
+    }
+
+    /// The operation in progress, whether or not a process works on it. A recovery may run within
+    /// another operation, and has to end first.
+    pub(crate) fn operation(&self) -> Option<OperationKind> {
+        let recorded = self.journal.operation_kind();
+        if self.journal.recovery.is_some() && recorded != Some(OperationKind::Restore) {
+            return Some(OperationKind::Recover);
+        }
+        self.operation_around_recovery()
+    }
+
+    /// The operation that is still unfinished after a recovery has ended.
+    pub(crate) fn operation_around_recovery(&self) -> Option<OperationKind> {
+        use OperationKind::{Backup, MoveVolumes, Rebuild, RecreateStatefulSet, Restore, Stop};
+
+        // The Secret has both secrets of a rotation, which must count even if the journal is lost.
+        let recorded = self.journal.operation_kind();
+        let rotation = self.secret_annotations.rotation.map(OperationKind::rotation_of);
+        let is_half_stopped = self.journal.stop.is_some()
+            && self.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+
+        match recorded {
+            Some(Restore | Rebuild | Backup | MoveVolumes) => recorded,
+            _ if rotation.is_some() => rotation,
+            _ if self.awaits_stateful_set().is_some() => Some(RecreateStatefulSet),
+            None if is_half_stopped => Some(Stop),
+            _ => recorded,
+        }
+    }
+
+    /// Reads the journal's content, and drops what the objects show to be over. A process can be
+    /// killed between a change and its record, and other programs change the release too.
+    pub(super) fn reconcile_journal(&mut self) {
+        let Some(mut journal) = self.stored_journal.content().cloned() else { return };
+        let set = self.stateful_set.as_ref();
+
+        journal
+            .stop
+            .take_if(|stop| !set.is_some_and(|set| stop.applies_to(set.replicas, set.generation)));
+        if set.is_none() && journal.stateful_set().is_none() {
+            journal.migration = None;
+        }
+
+        let secrets = &mut self.secret_annotations;
+        let has_new_password = secrets.keys.iter().any(|it| it == NextPassword.secret_key());
+        journal.operation = match journal.operation {
+            Some(Operation::Plain(OperationKind::Migrate)) if journal.migration.is_none() => None,
+            Some(Operation::RotatePodsFirst { .. }) if !has_new_password => None,
+            Some(Operation::RotatePodsFirst { .. }) => {
+                secrets.rotation = Some(SecretKind::Password);
+                journal.operation
+            }
+            // Once the Secret has only one cookie, only the start can still be pending.
+            Some(Operation::Plain(
+                OperationKind::RotateCookie | OperationKind::StartWithNewCookie,
+            )) if secrets.rotation.is_none() => {
+                let is_stopped = set.is_some_and(|set| set.replicas == 0);
+                is_stopped.then_some(Operation::Plain(OperationKind::StartWithNewCookie))
+            }
+            other => other,
+        };
+
+        self.stored_journal = self.stored_journal.with_content(journal.clone());
+        self.journal = journal;
+    }
+
+    /// The UIDs of the pods that were started with the old password, if a rotation has given the
+    /// new one to the pods first. The Secret then no longer has the old one.
+    pub(crate) fn pods_with_old_password(&self) -> Option<&[String]> {
+        match &self.journal.operation {
+            Some(Operation::RotatePodsFirst { old_pods }) => Some(old_pods),
+            _ => None,
+        }
+    }
+
+    /// Whether this command has done all its work, and was killed before it released its Lease.
+    pub(crate) fn was_killed_after(&self, command: &str) -> bool {
+        let (Some(lease), Some(last)) = (&self.lease, self.journal.history.last()) else {
+            return false;
+        };
+        let has_succeeded = last.command == command && last.outcome == Some(Outcome::Succeeded);
+
+        // A later run of the command would have acquired the Lease after that entry began.
+        let is_same_run =
+            Timestamp::read(&lease.acquired).is_some_and(|it| it <= last.time.plus(5));
+        lease.is_expired && has_succeeded && is_same_run
+    }
+
+    /// For reports: an operation counts as interrupted once its process has stopped renewing the
+    /// Lease.
+    pub(crate) fn expire_stale_lease(&mut self, now: jiff::Timestamp) {
+        let has_open_entry = self.journal.history.last().is_some_and(|it| it.outcome.is_none());
+        let is_in_progress = has_open_entry || self.operation().is_some();
+        if let Some(lease) = &mut self.lease {
+            lease.is_expired |= is_in_progress && lease.is_stale(now);
+        }
+    }
+
+    /// Without a profile, `migrate --retire` stops a release, and `delete` cannot finish that.
+    fn retires_by_a_stop(&self) -> bool {
+        let is_stopped = self.journal.stop.is_some();
+        self.migration().is_some() && (is_stopped || !self.secret_annotations.exists)
+    }
+
+    /// The StatefulSet that an upgrade has saved and deleted, if Helm has not created the new one.
+    pub(crate) fn awaits_stateful_set(&self) -> Option<Value> {
+        if self.stateful_set.is_some() || !self.release.is_present() {
+            return None;
+        }
+        Some(self.journal.saved_stateful_set.as_ref()?.manifest().clone())
+    }
+}
+
+impl OperationKind {
+    pub(crate) fn rotation_of(secret: SecretKind) -> Self {
+        if secret == SecretKind::ErlangCookie { Self::RotateCookie } else { Self::RotatePassword }
+    }
+}
+
+impl Unfinished {
+    pub(crate) fn new(
+        kind: OperationKind,
+        state: &ClusterState,
+        name: &str,
+        release: &str,
+    ) -> Self {
+        let recovery = format!("a recovery ({})", state.recovery().unwrap_or_default());
+        let (subject, finish) = match &kind {
+            OperationKind::Install => ("an installation", mqctl!["install", name]),
+            OperationKind::InstallWithoutChart => {
+                ("an installation", mqctl!["install", name, "--without-chart"])
+            }
+            OperationKind::Upgrade => ("an upgrade", mqctl!["upgrade", name]),
+            OperationKind::RecreateStatefulSet => (
+                "the recreation of the StatefulSet",
+                mqctl!["upgrade", name, "--recreate-statefulset"],
+            ),
+            OperationKind::Scale(brokers) => ("the scaling", mqctl!["scale", name, brokers]),
+            OperationKind::Restart => ("a restart", mqctl!["restart", name]),
+            OperationKind::Migrate => ("the migration", mqctl!["migrate", name]),
+            OperationKind::Stop => ("a stop", mqctl!["stop", name]),
+            OperationKind::Start => ("a start", mqctl!["start", name]),
+            OperationKind::Delete if state.retires_by_a_stop() => {
+                ("the retirement", mqctl!["migrate", name, "--retire"])
+            }
+            OperationKind::Delete => ("the deletion", mqctl!["delete", name]),
+            OperationKind::Purge => ("the purge", mqctl!["delete", name, "--purge"]),
+            OperationKind::Rebuild => ("a rebuild", mqctl!["rebuild", name]),
+            OperationKind::Backup => ("a backup", mqctl!["backup", "create", name]),
+            OperationKind::Restore => match state.journal.restore() {
+                Some(restore) => ("a restore", restore.backup.restore_command(name)),
+                None => ("a restore", mqctl!["backup", "restore", name]),
+            },
+            OperationKind::MoveVolumes => ("the move of the volumes", mqctl!["upgrade", name]),
+            OperationKind::Recover => (recovery.as_str(), mqctl!["recover", name]),
+            OperationKind::RotatePassword => {
+                ("the rotation of the password", mqctl!["credentials", "rotate", name])
+            }
+            OperationKind::RotateCookie => (
+                "the rotation of the Erlang cookie",
+                mqctl!["credentials", "rotate", name, "--cookie"],
+            ),
+            OperationKind::StartWithNewCookie => {
+                ("the rotation of the Erlang cookie", mqctl!["start", name])
+            }
+        };
+
+        let description = format!("{subject} of `{release}` was interrupted");
+        Self { kind, description, finish, abandon: mqctl!["abandon", name] }
+    }
+
+    /// The error for a command that cannot run until the operation is finished or abandoned.
+    pub(crate) fn refusal(&self) -> Failure {
+        let is_recovery = self.kind == OperationKind::Recover;
+        Failure::before_changes(ErrorKind::Mismatch, &self.description)
+            .code(if is_recovery { ErrorCode::Recovery } else { ErrorCode::Unfinished })
+            .hint(self.finish.clone().comment("finishes it"))
+            .hint(self.abandon.clone().comment("abandons it"))
+    }
+
+    pub(crate) fn finding(&self) -> Finding {
+        // A new backup would stop the brokers again, and needs a repository.
+        let fix = if self.kind == OperationKind::Backup {
+            with_remark(self.abandon.clone(), "starts the brokers that it has stopped")
+        } else {
+            with_remark(self.finish.clone(), text!["or abandon it: ", self.abandon.clone()])
+        };
+
+        let finding = Finding::error(ErrorCode::Unfinished, &self.description)
+            .evidence("the journal has the operation, and no process works on it")
+            .fix(fix);
+        if matches!(
+            self.kind,
+            OperationKind::Rebuild | OperationKind::Restore | OperationKind::Purge
+        ) {
+            return finding.risk("finishing it deletes the old volumes with their messages");
+        }
+        finding
+    }
+
+    /// The description and both ways out, in one line.
+    pub(crate) fn text(&self) -> Text {
+        let (finish, abandon) = (self.finish.clone(), self.abandon.clone());
+        text![&self.description, "; finish it: ", finish, "; or abandon it: ", abandon]
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        json!({"message": self.description, "finish": self.finish, "abandon": self.abandon})
+    }
+}

@@ -1,0 +1,191 @@
+//! Gathers the attachments of a new backup, and says what it can't contain.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anyhow::Result;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::{
+    Attachments, Content, FILE, checksum, files, own_secrets, referenced, schedule_secret,
+};
+use crate::chart::{ChartLocation, EmbeddedChart, ResourceNames};
+use crate::context::Context;
+use crate::engine::execution::Execution;
+use crate::engine::{Step, Task};
+use crate::kube::objects::reference::ReferencedKind;
+use crate::kube::objects::{self, Kind};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::references;
+use crate::operations::backup::repository::{Backup, Repository};
+use crate::operations::backup::volumes::Volumes;
+use crate::system::yaml;
+use crate::text::printable::one_line;
+use crate::text::{Text, mqctl, text};
+
+#[derive(Debug, Default)]
+pub(crate) struct Collected {
+    attachments: Attachments,
+    /// What a new cluster has to provide.
+    requirements: BTreeSet<String>,
+    warnings: Vec<Text>,
+}
+
+impl Collected {
+    /// `recorded` is the profile that the backup contains.
+    pub(crate) fn fetch(
+        context: &Context,
+        volumes: &Volumes<'_>,
+        recorded: &str,
+        repository: &Repository,
+    ) -> Result<Self> {
+        let fields = yaml::parse_lenient(recorded).unwrap_or_default();
+        let mut collected =
+            Self { requirements: requirements(volumes, &fields), ..Self::default() };
+
+        if recorded.is_empty() {
+            collected.requirements.insert("a profile, because the release has none".to_owned());
+        }
+
+        collected.add_objects(context, volumes, &fields, repository)?;
+        collected.add_files(volumes, &fields);
+        Ok(collected)
+    }
+
+    fn add_objects(
+        &mut self,
+        context: &Context,
+        volumes: &Volumes<'_>,
+        fields: &Value,
+        repository: &Repository,
+    ) -> Result<()> {
+        let Volumes { release, set, .. } = *volumes;
+        let mut wanted = referenced(release, fields, set);
+        wanted.extend(own_secrets(release));
+        if fields["backup"]["schedule"].is_string() {
+            wanted.push(files::secret(&release.target));
+        }
+
+        // This Secret unlocks the schedule's repository, so it must not end up in another one.
+        if fields["backup"]["repository"] == repository.to_string() {
+            wanted.extend(schedule_secret(fields));
+        }
+
+        let names: Vec<String> = wanted.iter().map(ToString::to_string).collect();
+        let (found, forbidden) = references::fetch(&context.tools, &release.target, &names)?;
+        for object in found {
+            let chart = objects::annotation(&object, "meta.helm.sh/release-name");
+            if let Some(kind) = Kind::of(&object).filter(|_| chart != Some(release.name())) {
+                let name = kind.named(objects::name(&object)).to_string();
+                self.attachments.objects.insert(name, Content::deserialize(&object)?);
+            }
+        }
+
+        if !forbidden.is_empty() {
+            self.warnings.push(text![
+                format!("the backup lacks {}, which you may not read; ", forbidden.join(", ")),
+                "to give a scheduled backup that permission, run ",
+                mqctl!["upgrade", release.profile.name]
+            ]);
+        }
+        Ok(())
+    }
+
+    fn add_files(&mut self, volumes: &Volumes<'_>, fields: &Value) {
+        let release = volumes.release;
+        let stored = self.attachments.objects.remove(&files::secret(&release.target).to_string());
+
+        let has_local_chart = matches!(chart_location(fields), Some(ChartLocation::Local(_)));
+        if fields["definitions"].is_null() && !has_local_chart {
+            return;
+        }
+
+        // The copy for the schedule is what was applied. The local files may have changed since.
+        let archive = match stored.and_then(|mut secret| secret.data.remove(files::KEY)) {
+            Some(archive) => Ok(Some(archive)),
+            None => files::pack(&release.profile).map(|it| it.map(|bytes| STANDARD.encode(bytes))),
+        };
+        let reason = match archive {
+            Ok(Some(archive)) => {
+                self.attachments.files = Some(archive);
+                return;
+            }
+            Ok(None) => "they aren't on this computer".to_owned(),
+            Err(error) => format!("{error:#}"),
+        };
+        let warning = format!("the backup lacks the files that the profile refers to: {reason}");
+        self.warnings.push(warning.into());
+    }
+
+    pub(crate) fn checksum(&self) -> Result<String> {
+        Ok(checksum(&serde_json::to_string(&self.attachments)?))
+    }
+
+    /// The step runs before any broker stops.
+    pub(crate) fn add_to(self, mut step: Step, backup: &Arc<Backup>) -> Step {
+        let Self { attachments, requirements, warnings } = self;
+
+        let mut stored: Vec<&str> = attachments.objects.keys().map(String::as_str).collect();
+        stored.extend(attachments.files.as_ref().map(|_| "the profile's files"));
+        if !stored.is_empty() {
+            step.effects
+                .push(format!("whoever can read the backup also gets {}", stored.join(", ")));
+        }
+        if !requirements.is_empty() {
+            let requirements = one_line(&Vec::from_iter(requirements).join(", "));
+            step.effects.push(format!("a restore also needs {requirements}"));
+        }
+
+        step.warnings.extend(warnings);
+        step.action(WriteAttachments { backup: Arc::clone(backup), attachments })
+    }
+}
+
+/// `None` for mqctl's own charts.
+pub(crate) fn chart_location(fields: &Value) -> Option<ChartLocation> {
+    let reference = fields["chart"]["ref"].as_str()?;
+    ChartLocation::read(reference)
+        .ok()
+        .filter(|_| EmbeddedChart::from_reference(reference).is_none())
+}
+
+fn requirements(volumes: &Volumes<'_>, fields: &Value) -> BTreeSet<String> {
+    use ReferencedKind::{PersistentVolumeClaim, PriorityClass, RuntimeClass};
+
+    let mut requirements = BTreeSet::new();
+    for reference in volumes.state.stateful_set_spec().iter().flat_map(|set| set.references()) {
+        if matches!(reference.kind, PersistentVolumeClaim | PriorityClass | RuntimeClass) {
+            requirements.insert(format!("{} `{}`", reference.kind, reference.name));
+        }
+    }
+
+    if let Some(ChartLocation::Remote(chart)) = chart_location(fields) {
+        requirements.insert(format!("the chart `{chart}` from its repository"));
+    }
+    if volumes.release.target.has_operator {
+        requirements.insert("the RabbitMQ Cluster Operator".to_owned());
+    }
+    requirements
+}
+
+#[derive(Debug)]
+struct WriteAttachments {
+    backup: Arc<Backup>,
+    attachments: Attachments,
+}
+
+impl Task for WriteAttachments {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, _: &mut Execution<'_>) -> Result<()> {
+        let Backup { repository, entry, .. } = &*self.backup;
+        let json = serde_json::to_vec(&self.attachments)?;
+        repository.put(entry, FILE, &mut |file| Ok(file.write_all(&json)?))
+    }
+}

@@ -1,0 +1,168 @@
+//! What a backup stores besides the brokers' data, so that a restore in a new cluster needs nothing
+//! else: the Secrets, ConfigMaps and files that the profile refers to.
+//!
+//! They are secret, so they have a file of their own. The manifest has only its checksum.
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::{fmt, io};
+
+use anyhow::{Context as _, Result, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::repository::Backup;
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::{Kind, ObjectName};
+use crate::profile::Release;
+use crate::system::digest;
+use crate::system::secret::{Secret, SecretKind};
+use crate::system::units::is_dns_name;
+use files::Files;
+
+pub(crate) mod collect;
+pub(crate) mod files;
+
+const FILE: &str = "attachments.json";
+const LARGEST_FILE: u64 = 64 << 20;
+
+/// Kubernetes and Helm act on Secrets of these types, so a forged backup must not create them.
+const RESERVED_TYPES: [&str; 3] =
+    ["bootstrap.kubernetes.io/token", "helm.sh/release.v1", "kubernetes.io/service-account-token"];
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct Attachments {
+    /// By names such as `secret/ldap`.
+    objects: BTreeMap<String, Content>,
+    /// The archive from [`files::pack`], in base64.
+    files: Option<String>,
+}
+
+/// A Secret or ConfigMap without its metadata, which could hand it to a controller.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Content {
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    secret_type: Option<String>,
+    data: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    binary_data: BTreeMap<String, String>,
+}
+
+impl Attachments {
+    /// Backups from earlier versions have none.
+    pub(crate) fn read(backup: &Backup) -> Result<Self> {
+        let Some(expected) = &backup.manifest.attachments_sha256 else {
+            return Ok(Self::default());
+        };
+
+        backup.repository.get(&backup.entry, FILE, &mut |file| {
+            let text = io::read_to_string(file.take(LARGEST_FILE))?;
+            ensure!(checksum(&text) == *expected, "the checksum doesn't match");
+            // The parser's error could quote a secret.
+            serde_json::from_str(&text).ok().context("the file is damaged")
+        })
+    }
+
+    /// The manifest that creates this object.
+    pub(crate) fn object(&self, name: &ObjectName) -> Option<Value> {
+        let content = self.objects.get(&name.to_string())?;
+        if content.secret_type.as_deref().is_some_and(|it| RESERVED_TYPES.contains(&it)) {
+            return None;
+        }
+
+        let mut object = json!(content);
+        object["apiVersion"] = "v1".into();
+        object["kind"] = if name.kind == Kind::Secret { "Secret" } else { "ConfigMap" }.into();
+        object["metadata"] = json!({"name": name.name});
+        Some(object)
+    }
+
+    /// The first user's password or the Erlang cookie.
+    pub(crate) fn credential(&self, release: &Release, kind: SecretKind) -> Option<Secret> {
+        let content = self.objects.get(&Kind::Secret.named(&release.names.secret).to_string())?;
+        let secret = Secret::from_base64(content.data.get(kind.secret_key())?)?;
+        secret.validation_error(kind).is_none().then_some(secret)
+    }
+
+    pub(crate) fn files(&self) -> Result<Files> {
+        match &self.files {
+            Some(archive) => Files::unpack(&STANDARD.decode(archive)?),
+            None => Ok(Files::default()),
+        }
+    }
+}
+
+/// Hides the contents of Secrets.
+impl fmt::Debug for Attachments {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_list().entries(self.objects.keys()).finish()
+    }
+}
+
+fn checksum(text: &str) -> String {
+    digest::sha256_prefix([text.as_bytes()], 64)
+}
+
+/// mqctl's own Secrets that can't be generated again without locking out clients. A release has only
+/// those that its profile needs.
+pub(super) fn own_secrets(release: &Release) -> [ObjectName; 4] {
+    let Release { profile, names, .. } = release;
+    [&names.secret, &names.secret_values, &names.user_passwords, &profile.authority_secret()]
+        .map(|name| Kind::Secret.named(name))
+}
+
+/// The Secrets from which the profile takes passwords or the Erlang cookie.
+pub(crate) fn source_secrets(fields: &Value) -> Vec<ObjectName> {
+    let credentials = SecretKind::BOTH.map(|kind| &fields["credentials"][kind.key()]);
+    let users = fields["users"].as_array().into_iter().flatten().map(|user| &user["password"]);
+
+    let sources = credentials.into_iter().chain(users);
+    sources.filter_map(|source| secret_named(&source["secret"]["name"])).collect()
+}
+
+pub(super) fn schedule_secret(fields: &Value) -> Option<ObjectName> {
+    secret_named(&fields["backup"]["secret"])
+}
+
+/// The Secrets and ConfigMaps that the release refers to, except for mqctl's own and the schedule's.
+///
+/// A scheduled backup has only the recorded profile and no chart to validate it with, so `fields` is
+/// the plain YAML. `set` is the StatefulSet.
+pub(crate) fn referenced(release: &Release, fields: &Value, set: &Value) -> Vec<ObjectName> {
+    let mut objects = source_secrets(fields);
+    let ingress = &fields["values"]["ingress"];
+    objects
+        .extend(["tlsSecret", "existingSecret"].iter().filter_map(|it| secret_named(&ingress[it])));
+
+    let pod = &set["spec"]["template"]["spec"];
+    let pull_secrets = pod["imagePullSecrets"].as_array().into_iter().flatten();
+    objects.extend(pull_secrets.filter_map(|secret| secret_named(&secret["name"])));
+
+    let pod = PodSpec::deserialize(pod).unwrap_or_default();
+    objects.extend(pod.secret_names().into_iter().map(|name| Kind::Secret.named(name)));
+    objects.extend(pod.config_map_uses().iter().map(|used| Kind::ConfigMap.named(used.secret)));
+
+    objects.retain(|object| is_dns_name(&object.name) && !is_generated(release, &object.name));
+    objects.sort_by_key(ToString::to_string);
+    objects.dedup();
+    objects
+}
+
+fn secret_named(name: &Value) -> Option<ObjectName> {
+    name.as_str().filter(|name| is_dns_name(name)).map(|name| Kind::Secret.named(name))
+}
+
+/// Whether mqctl or the operator creates the object.
+fn is_generated(release: &Release, name: &str) -> bool {
+    const BY_OPERATOR: [&str; 4] =
+        ["-default-user", "-erlang-cookie", "-plugins-conf", "-server-conf"];
+
+    let suffix = name.strip_prefix(release.name()).unwrap_or_default();
+    name == release.names.start_gate
+        || suffix.starts_with("-mqctl-")
+        || (release.target.has_operator && BY_OPERATOR.contains(&suffix))
+}

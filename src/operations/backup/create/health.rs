@@ -1,0 +1,148 @@
+//! Checks the health of the release before and after a backup, with the verdict that `status` prints.
+
+use anyhow::Result;
+use serde_json::Value;
+
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::health::fetch::{HealthQuery, HealthReport};
+use crate::diagnosis::health::{self, queue_faults};
+use crate::engine::execution::Execution;
+use crate::engine::health::LIMIT as SETTLING;
+use crate::engine::{ExpectedHealth, Plan, Step, Task, report, wait};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::failed_read::FailedRead;
+use crate::profile::Release;
+use crate::rabbitmq::BrokerStatus;
+use crate::system::secret::SecretStore;
+use crate::text::{Text, mqctl};
+
+/// An alarm only blocks publishers, and a full disk is a good reason to want a backup.
+fn is_alarm(problem: &Finding) -> bool {
+    matches!(problem.code, ErrorCode::DiskAlarm | ErrorCode::Mem)
+}
+
+/// Returns a report with the answers of all brokers, in which the only problems are alarms.
+///
+/// # Errors
+/// The release is degraded, or its health is unknown. Nothing was changed.
+pub(crate) fn require_healthy(
+    context: &Context,
+    live: &mut Live,
+    secrets: &SecretStore,
+) -> Result<HealthReport> {
+    let release = &live.release().clone();
+    let Release { profile, target, names } = release;
+    let query = HealthQuery { expected: &ExpectedHealth::of(release), target, names, secrets };
+    let report = query.ask_brokers(&context.tools, live)?;
+    context.stop_if_interrupted()?;
+
+    let problem = report.problems.iter().find(|problem| !is_alarm(problem)).cloned();
+    if let Some(problem) = problem.or_else(|| missing_members(release, &report)) {
+        return Err(refusal(problem).into());
+    }
+    if let Some(FailedRead { read, reason, .. }) = report.failed.first() {
+        let message = format!(
+            "a backup needs a healthy release, but its health is unknown: `{read}`: {reason}"
+        );
+        let failure = Failure::before_changes(ErrorKind::Unreachable, message);
+        return Err(failure.hint(mqctl!["doctor", profile.name]).into());
+    }
+    Ok(report)
+}
+
+/// `status` only warns of these queues, but they may not survive the stop of a broker.
+fn missing_members(release: &Release, report: &HealthReport) -> Option<Finding> {
+    let cluster = report.answers.iter().find_map(BrokerStatus::impaired_queues)?;
+    let faults = queue_faults::find(cluster, &release.names.pods);
+    let too_small: Vec<_> = faults.iter().filter(|fault| fault.is_too_small()).collect();
+    if too_small.is_empty() {
+        return None;
+    }
+
+    let title = queue_faults::describe_missing_copies(&too_small);
+    let finding = Finding::error(ErrorCode::QqMembers, title)
+        .evidence_lines(queue_faults::describe(too_small))
+        .fix(mqctl!["recover", release.profile.name]);
+    Some(finding)
+}
+
+fn refusal(mut problem: Finding) -> Failure {
+    problem.title = format!("a backup needs a healthy release: {}", problem.title);
+    if problem.risk != "none" {
+        problem.evidence.push(format!("risk of the fix: {}", problem.risk));
+    }
+    Failure { kind: ErrorKind::Mismatch, unchanged: true, ..health::to_failure(&problem) }
+}
+
+/// The backup is complete before this step, so whatever it finds is only a warning.
+pub(super) fn check_afterwards(release: &Release) -> Step {
+    Step::reads("check the health", "members, alarms and queues of each broker")
+        .action(WarnOfProblems(ExpectedHealth::of(release)))
+        .done("the release is healthy")
+}
+
+#[derive(Debug)]
+struct WarnOfProblems(ExpectedHealth);
+
+impl Task for WarnOfProblems {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let problem = self
+            .await_health(run)
+            .unwrap_or_else(|error| Some(format!("its health is unknown: {error:#}")));
+
+        if let Some(problem) = problem {
+            run.done_message = Some("the release needs attention".to_owned());
+            run.report.set(RemainingProblem(problem));
+        }
+        Ok(())
+    }
+}
+
+impl WarnOfProblems {
+    /// Gives the brokers that have just started time to settle. Returns the problem that remains.
+    fn await_health(&self, run: &Execution<'_>) -> Result<Option<String>> {
+        let Plan { target, names, timeout, .. } = run.plan;
+        let query = HealthQuery { expected: &self.0, target, names, secrets: run.secrets };
+
+        let mut report = HealthReport::default();
+        wait::poll(run, SETTLING.min(*timeout), || {
+            report = query.fetch(&run.context.tools)?;
+            Ok(Some(report.problems.iter().all(is_alarm) && report.failed.is_empty()))
+        })?;
+
+        let problem = report.problems.iter().min_by_key(|problem| is_alarm(problem));
+        Ok(match (problem, report.failed.first()) {
+            (Some(problem), _) => Some(problem.title.clone()),
+            (None, Some(FailedRead { read, reason, .. })) => {
+                Some(format!("its health is unknown: `{read}`: {reason}"))
+            }
+            (None, None) => None,
+        })
+    }
+}
+
+struct RemainingProblem(String);
+
+impl report::Finding for RemainingProblem {
+    fn to_json(&self) -> Option<(&'static str, Value)> {
+        None
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        vec![format!("the backup is complete, but the release needs attention: {}", self.0)]
+    }
+
+    fn hint(&self, profile: &str) -> Option<Text> {
+        Some(mqctl!["doctor", profile].into())
+    }
+}

@@ -1,0 +1,247 @@
+//! Creates a backup.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+
+use super::attachments::collect::Collected;
+use super::counts::{Census, CountedQueue};
+use super::manifest::{BrokerCopy, FORMAT, Manifest};
+use super::offer;
+use super::repository::{Backup, Entry, Repository};
+use super::retention::{self, Retention};
+use super::volumes::{self, Volumes};
+use crate::chart::ResourceNames;
+use crate::commands::backup::create::CreateArgs;
+use crate::context::Context;
+use crate::diagnosis::health::fetch::HealthReport;
+use crate::engine::{Plan, lease};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::live::Live;
+use crate::live::observe::permissions::{MOVE_PERMISSIONS, RECOVER_PERMISSIONS};
+use crate::live::observe::{StateQuery, require_permissions_for, require_readable_journal};
+use crate::live::queues::fetch_queues;
+use crate::live::refusals::{refusal, require_running_set, unread_queues};
+use crate::live::state::ClusterState;
+use crate::live::state::backup::BackupId;
+use crate::live::state::lineage::{self, BrokerData, CurrentData, Lineage, RECOMMENDED_FOR};
+use crate::operations::brokers::offline::Offline;
+use crate::profile::{Release, record};
+use crate::rabbitmq::broker::{self, Function};
+use crate::rabbitmq::pod_of;
+use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::timestamp::Timestamp;
+use crate::text::printable::one_line;
+use crate::text::{mqctl, text};
+use planner::CreateInput;
+
+pub(crate) mod health;
+pub(crate) mod planner;
+mod tasks;
+
+/// Plans to start the brokers that an interrupted backup has left stopped.
+pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
+    Ok(start_again(context, &observe(context, release)?))
+}
+
+/// Helm is not asked, so a scheduled backup need not read Helm's Secrets.
+pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
+    let permissions = [&RECOVER_PERMISSIONS[..], &MOVE_PERMISSIONS].concat();
+    let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &permissions) };
+    let live = lease::observe_when_free(context, &query)?;
+    require_readable_journal(&live)?;
+    Ok(live)
+}
+
+pub(crate) fn start_again(context: &Context, live: &Live) -> Plan {
+    let timeout = context.timeout_or(live.release().profile.timeouts.boot);
+    Plan { timeout, ..planner::start_again(live) }
+}
+
+pub(crate) fn plan(
+    args: &CreateArgs,
+    context: &Context,
+    state: &Live,
+    health: &HealthReport,
+    repository: Repository,
+    secrets: &SecretStore,
+) -> Result<Plan> {
+    let release = state.release();
+    let Release { profile, target, names } = release;
+    let set = &require_running_set(release, state)?.manifest;
+    let volumes = Volumes { release, state, set };
+    let offline = Offline::new(state, volumes.pod_fate(), "a backup")?;
+
+    let copies = describe_brokers(context, release, state)?;
+    let cluster = fetch_queues(context, release, Some(&names.pods[0]))?
+        .map_err(|reason| unread_queues(profile, &reason))?;
+    let reply = context.tools.run(&Census::command(target, &names.pods[0]), secrets)?;
+    let census: Census = broker::read(&reply).map_err(|reason| unread_queues(profile, &reason))?;
+
+    let now = context.now();
+    let mut manifest = Manifest {
+        began: Timestamp(now.as_second()),
+        copies,
+        queues: census.queues,
+        routes: census.routes,
+        password_fingerprint: secrets.get(SecretKind::Password).map(|it| it.fingerprint().long()),
+        ..describe_release(&volumes)
+    };
+    manifest.is_cold =
+        args.cold || profile.backup.cold || planner::reason_for_cold(&volumes, &manifest).is_some();
+    if volumes.probes_check_vhosts() {
+        manifest.copies.iter_mut().for_each(|copy| copy.vhost_folders.clear());
+    }
+    repository.require_room(manifest.bytes())?;
+    require_restorable(&manifest)?;
+
+    let attachments = Collected::fetch(context, &volumes, &manifest.profile, &repository)?;
+    manifest.attachments_sha256 = Some(attachments.checksum()?);
+
+    // Compare the release with its earlier backups, to find those that have to stay.
+    let entry = Entry::new(target, now);
+    let mut earlier = repository.entries(&target.release)?;
+    earlier.retain(|other| other.id < entry.id);
+
+    let current = CurrentData { state, data_ids: data_ids(names, health), now: manifest.began };
+    let previous = retention::previous_backup(&repository, &earlier, target, &current);
+    manifest.lineage = Lineage {
+        brokers: identify_data(&manifest, &current, &entry.id),
+        losses: retention::find_losses(previous.as_ref(), &manifest, &current),
+    };
+
+    let losses = &manifest.lineage.losses;
+    let keep = args.keep.or(profile.backup.keep);
+    earlier.retain(|other| other.is_from(target, state));
+    let retention = Retention::new(&repository, earlier, keep, losses);
+    let recent_loss = lineage::best_to_restore(losses, RECOMMENDED_FOR, current.now);
+    let restore_offer = recent_loss.map(|loss| offer::undo_loss(profile, loss));
+
+    let backup = Backup { repository, entry, manifest };
+    let verify = mqctl!["backup", "verify", profile.name].args(args.place.flag());
+    let next_steps = vec![text![format!("backup {} is complete.   ", backup.entry.id), verify]];
+
+    // A copy within the pods needs only `exec`, which has just worked.
+    let needs_permissions = volumes.needs_helper_pods();
+    let input = CreateInput { offline, volumes, backup, attachments, cluster: &cluster, retention };
+    let mut plan = planner::create(input)?;
+    plan.warnings.extend(restore_offer);
+    if needs_permissions {
+        require_permissions_for(plan.ops(), state, target)?;
+    }
+    Ok(Plan { next_steps, timeout: context.timeout_or(profile.timeouts.boot), ..plan })
+}
+
+/// All brokers have answered, so their answers are in the order of the pods.
+fn data_ids<'a>(names: &'a ResourceNames, health: &'a HealthReport) -> BTreeMap<&'a str, &'a str> {
+    let answers = names.pods.iter().zip(&health.answers);
+    answers.filter_map(|(pod, answer)| Some((pod.as_str(), answer.data_id.as_deref()?))).collect()
+}
+
+/// A broker whose data has no ID yet gets the ID of the new backup.
+fn identify_data(
+    manifest: &Manifest,
+    current: &CurrentData<'_>,
+    new: &BackupId,
+) -> Vec<BrokerData> {
+    let mut brokers = Vec::new();
+    for pod in manifest.pods() {
+        let existing = current.data_ids.get(pod.as_str()).copied().unwrap_or_default();
+        let data_id = BackupId::try_from(existing.to_owned()).unwrap_or_else(|_| new.clone());
+
+        let is_only_here =
+            |queue: &&CountedQueue| matches!(&queue.members[..], [only] if pod_of(only) == pod);
+        let has_sole_copies =
+            manifest.queues.iter().filter(is_only_here).any(|it| it.lasting() > 0);
+        brokers.push(BrokerData { pod, data_id, has_sole_copies });
+    }
+    brokers
+}
+
+/// The brokers have chosen the names and paths, which a restore would refuse after all the work.
+fn require_restorable(manifest: &Manifest) -> Result<(), Failure> {
+    for copy in &manifest.copies {
+        if let Some(field) = copy.invalid_field(&manifest.mount) {
+            let message = format!(
+                "`{}` reports an invalid `{field}`; mqctl copies only data below {}",
+                copy.pod, manifest.mount
+            );
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message));
+        }
+    }
+    Ok(())
+}
+
+/// Asks each broker for its data.
+///
+/// # Errors
+/// A broker is missing, the brokers differ in their version, or one has data in several places.
+pub(super) fn describe_brokers(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<Vec<BrokerCopy>> {
+    let Release { profile, target, names } = release;
+    let not_whole = |problem: String| {
+        refusal(
+            ErrorCode::NotWhole,
+            &format!("copying the volumes needs all brokers, but {problem}"),
+        )
+        .hint(mqctl!["doctor", profile.name])
+    };
+    if !state.stateful_set.as_ref().is_some_and(|set| set.settled) {
+        return Err(not_whole("the StatefulSet is still replacing pods".to_owned()).into());
+    }
+
+    let describe = Function::DescribeData.without_input();
+    let calls: Vec<_> = names.pods.iter().map(|pod| describe.on(target, pod)).collect();
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    context.stop_if_interrupted()?;
+
+    let mut copies: Vec<BrokerCopy> = Vec::new();
+    for (pod, reply) in names.pods.iter().zip(replies) {
+        let copy: BrokerCopy = broker::read(&reply?)
+            .map_err(|reason| not_whole(format!("`{pod}` does not answer: {reason}")))?;
+        if copies.first().is_some_and(|first| first.version != copy.version) {
+            return Err(not_whole("they run different versions".to_owned()).into());
+        }
+        if let Some(folder) = copy.other_folders.first() {
+            let message = format!(
+                "`{pod}` also keeps data in `{}`, and mqctl copies only one folder",
+                one_line(folder)
+            );
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message).into());
+        }
+        copies.push(BrokerCopy { pod: pod.clone(), ..copy });
+    }
+    Ok(copies)
+}
+
+/// The part of the manifest that comes from Kubernetes.
+fn describe_release(volumes: &Volumes<'_>) -> Manifest {
+    let Volumes { release: Release { profile, names, .. }, state, set } = volumes;
+    let broker = volumes::container(set, &names.container);
+    let pull_secrets = set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
+    let pull_secrets =
+        pull_secrets.into_iter().flatten().filter_map(|secret| secret["name"].as_str());
+
+    // The profile that was applied describes the volumes. Its file may have changed since.
+    let recorded = state.secret_annotations.profile.clone().filter(|text| !text.is_empty());
+    let recorded = recorded.unwrap_or_else(|| record::encode(profile));
+    let username = state.secret_annotations.username.as_ref();
+
+    Manifest {
+        format: FORMAT,
+        image: broker["image"].as_str().unwrap_or_default().to_owned(),
+        pull_secrets: pull_secrets.map(str::to_owned).collect(),
+        user: (!state.assigns_users).then_some(names.user),
+        resources: broker["resources"].clone(),
+        mount: names.volume.clone(),
+        claim_annotations: state.volume_annotations().unwrap_or_default(),
+        profile: record::decode(&recorded).unwrap_or_default(),
+        rehearsal_of: profile.rehearsal_of.clone(),
+        username: username.unwrap_or(&profile.credentials.username).clone(),
+        ..Manifest::default()
+    }
+}

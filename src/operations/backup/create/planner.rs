@@ -1,0 +1,302 @@
+//! Plans a backup, and the start of the brokers after one that has failed.
+
+use std::slice;
+use std::sync::Arc;
+
+use serde_json::json;
+
+use super::health;
+use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
+use crate::context::operation::OperationKind;
+use crate::engine::{Action, Plan, Step};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::live::Live;
+use crate::live::refusals::refusal;
+use crate::operations::backup::archive::{ASSUMED_RATE, Mount};
+use crate::operations::backup::attachments::collect::Collected;
+use crate::operations::backup::counts::Census;
+use crate::operations::backup::delays::{self, Flow, Holds};
+use crate::operations::backup::manifest::{BrokerCopy, Manifest};
+use crate::operations::backup::repository::{Backup, origin_file};
+use crate::operations::backup::retention::Retention;
+use crate::operations::backup::volumes::{self, RESTART_OF_POD, Volumes};
+use crate::operations::brokers::login::ready_line;
+use crate::operations::brokers::offline::{self, Offline};
+use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::queues::{ClusterQueues, QueueType};
+use crate::system::units::{count, named};
+use crate::text::{Text, mqctl};
+use crate::ui::output::{format_age, format_bytes};
+
+/// Seconds for the stop and the start of a broker, for estimates.
+pub(crate) const RESTART: u64 = 15;
+
+pub(crate) struct CreateInput<'a> {
+    pub(super) offline: Offline<'a>,
+    pub(super) volumes: Volumes<'a>,
+    /// The backup as it is expected to be.
+    pub(super) backup: Backup,
+    pub(super) attachments: Collected,
+    pub(super) cluster: &'a ClusterQueues,
+    pub(super) retention: Retention,
+}
+
+/// Why these brokers cannot be copied one at a time.
+///
+/// With more than three brokers on Khepri, three copies must start together. A quorum queue that
+/// has its members there could elect one of the two older ones, against what the newest has applied.
+pub(super) fn reason_for_cold(volumes: &Volumes<'_>, manifest: &Manifest) -> Option<String> {
+    let reason = match manifest.copies.as_slice() {
+        [_] => "the release has one broker",
+        [_, _] => "two brokers lose quorum when either one stops",
+        [first, _, _, _, ..] if first.khepri => {
+            "with Khepri, more than three copies from different moments cannot start safely"
+        }
+        // A rolling backup with a warning is better than none.
+        _ if !can_start_together(volumes, manifest) => return None,
+        _ => return moving_messages(manifest),
+    };
+    Some(reason.to_owned())
+}
+
+fn moving_messages(manifest: &Manifest) -> Option<String> {
+    let Flow { source, target } = *delays::between_copies(manifest).first()?;
+    Some(format!(
+        "messages expire from {} into {}, which a rolling backup copies at different moments",
+        source.id, target.id
+    ))
+}
+
+/// Khepri boots only with a majority, which pods that start in order never reach.
+fn can_start_together(volumes: &Volumes<'_>, manifest: &Manifest) -> bool {
+    let needs_peers = manifest.newest().khepri && manifest.copies.len() > 1;
+    let is_parallel = volumes.set["spec"]["podManagementPolicy"] == "Parallel";
+    !needs_peers || !volumes.needs_helper_pods() || is_parallel
+}
+
+/// # Errors
+/// The brokers could not start again after a full shutdown.
+pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
+    let CreateInput { offline, volumes, backup, attachments, cluster, retention } = input;
+    let Volumes { release, state, .. } = volumes;
+    let backup = Arc::new(backup);
+    let manifest = &backup.manifest;
+    require_restartable(&volumes, manifest)?;
+
+    let began = manifest.began;
+    let prepare = Step::changes("open the repository", backup.repository.to_string())
+        .record(&release.target, move |journal| journal.failed_backup = Some(began))
+        .action(PrepareRepository { backup: Arc::clone(&backup), origin_file: origin_file(state) })
+        .done("repository opened");
+    let mut steps = vec![attachments.add_to(prepare, &backup)];
+    steps.extend(mark_data(&volumes, &backup));
+
+    // The manifest comes before the last start: if that fails, the backup is needed all the more.
+    let copier = Copier { offline: &offline, volumes: &volumes, backup: &backup };
+    let complete = write_manifest(&backup, &retention);
+    let mut copying =
+        if manifest.is_cold { copier.all_together(complete) } else { copier.in_turn(complete) };
+    copying[0].effects = effects(&volumes, manifest, cluster);
+    steps.extend(copying);
+
+    steps.push(health::check_afterwards(release));
+    steps.extend(delete_earlier(&backup, retention));
+
+    let mut warnings = Vec::from_iter(cluster.stream_warning().filter(|_| !manifest.is_cold));
+    if let Some(moving) = moving_messages(manifest).filter(|_| !manifest.is_cold) {
+        warnings.push(format!("{moving}; the backup may miss some, or have them twice").into());
+    }
+    warnings.extend(delays::warnings(manifest).into_iter().map(Text::from));
+
+    let order = if manifest.is_cold { "all stop together" } else { "one stops at a time" };
+    Ok(Plan {
+        summary: format!("backup: {} · {order}", manifest.summary()),
+        warnings,
+        ..Plan::new("backup create", release, state, steps)
+    })
+}
+
+fn require_restartable(volumes: &Volumes<'_>, manifest: &Manifest) -> Result<(), Failure> {
+    let profile = &volumes.release.profile;
+    if manifest.is_cold && !can_start_together(volumes, manifest) {
+        let message = "the pods start in order, so Khepri would find no majority after the stop";
+        let upgrade = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
+        return Err(refusal(ErrorCode::KhepriLeader, message)
+            .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
+            .hint(upgrade.comment("applies it")));
+    }
+    Ok(())
+}
+
+struct Copier<'a> {
+    offline: &'a Offline<'a>,
+    volumes: &'a Volumes<'a>,
+    backup: &'a Arc<Backup>,
+}
+
+impl Copier<'_> {
+    /// `complete` is the step that follows the last copy.
+    fn in_turn(&self, complete: Step) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for (ordinal, pod) in self.backup.manifest.pods().iter().enumerate().rev() {
+            let stop = Step::changes(format!("stop {pod}"), "once the queues can do without it");
+            let count = CountMessages(pod.clone()).into();
+
+            steps
+                .push(self.offline.take_one(stop, pod, Some(count)).done(format!("{pod} stopped")));
+            steps.push(self.copy(ordinal));
+            steps.push(self.start(pod, slice::from_ref(pod)));
+        }
+        steps.insert(steps.len() - 1, complete);
+        steps
+    }
+
+    fn all_together(&self, complete: Step) -> Vec<Step> {
+        let pods = self.backup.manifest.pods();
+        let brokers = count(pods.len(), "broker");
+        let target = &self.volumes.release.target;
+        let holds = Holds::new(&self.backup.manifest);
+
+        let stop = Step::changes(format!("stop {brokers}"), "disconnects all clients first");
+        let mut last_actions = vec![CountMessages(pods[0].clone()).into()];
+        last_actions.extend(holds.hold(target).map(Action::Do));
+        let stop = self.offline.take_all(stop, last_actions);
+
+        let mut steps = vec![stop.done(format!("{brokers} stopped"))];
+        steps.extend((0..pods.len()).rev().map(|ordinal| self.copy(ordinal)));
+        steps.push(complete);
+        steps.push(self.start(&brokers, &pods));
+        steps.extend(holds.release(target).map(|release| delays::start_step().repeat(release)));
+        steps
+    }
+
+    fn copy(&self, ordinal: usize) -> Step {
+        let BrokerCopy { pod, bytes, .. } = &self.backup.manifest.copies[ordinal];
+        let mut step = Step::reads(format!("copy {pod}"), format_bytes(*bytes));
+
+        let mount = if self.volumes.needs_helper_pods() {
+            let helper = self.volumes.helper_pod(ordinal, false);
+            step = self.volumes.start_helper_pod(
+                Step::changes(step.title, step.detail),
+                ordinal,
+                &helper,
+            );
+            volumes::helper_mount(self.volumes.release, ordinal)
+        } else {
+            Mount { pod: pod.clone(), container: self.volumes.release.names.container.clone() }
+        };
+        step.action(CopyVolume { backup: Arc::clone(self.backup), ordinal, mount })
+    }
+
+    fn start(&self, subject: &str, pods: &[String]) -> Step {
+        let step = Step::changes(format!("start {subject}"), "").done(format!("{subject} started"));
+        self.offline.bring_back(step, pods)
+    }
+}
+
+/// What is away, for how long, and what the copy cannot contain.
+fn effects(volumes: &Volumes<'_>, manifest: &Manifest, cluster: &ClusterQueues) -> Vec<String> {
+    let restart = if volumes.needs_helper_pods() { RESTART_OF_POD } else { RESTART };
+    let mut effects = Vec::new();
+
+    if manifest.is_cold {
+        let seconds = restart * manifest.copies.len() as u64 + manifest.bytes() / ASSUMED_RATE;
+        let reason = reason_for_cold(volumes, manifest).map(|reason| format!(": {reason}"));
+        effects.push(format!(
+            "all queues are away for about {}{}",
+            format_age(seconds),
+            reason.unwrap_or_default()
+        ));
+    } else {
+        let largest = manifest.copies.iter().map(|copy| copy.bytes).max().unwrap_or_default();
+        let time = format_age(restart + largest / ASSUMED_RATE);
+        effects
+            .push(format!("each broker is away for about {time}, and its clients must reconnect"));
+
+        let away =
+            cluster.queues.iter().filter(|it| it.kind == QueueType::Classic || it.voters() < 3);
+        let away: Vec<String> = away.map(|queue| format!("`{queue}`")).collect();
+        if !away.is_empty() {
+            effects.push(format!(
+                "away with their broker ({}): {}",
+                count(away.len(), "queue"),
+                named(&away)
+            ));
+        }
+        effects.push("messages that arrive during the backup may be missing in it".to_owned());
+    }
+
+    let mut loss =
+        "transient messages and temporary queues are not copied, and end with the stop".to_owned();
+    if let Some(fleeting) = Census::fleeting(&manifest.queues) {
+        loss += &format!(": now {fleeting}");
+    }
+    effects.push(loss);
+
+    if volumes.needs_helper_pods() {
+        let why = "the liveness probe would restart a stopped broker";
+        effects.push(format!("the pods and the StatefulSet are recreated, because {why}"));
+    }
+    effects
+}
+
+/// Writes an ID to each volume that has none yet.
+fn mark_data(volumes: &Volumes<'_>, backup: &Backup) -> Option<Step> {
+    let id = &backup.entry.id;
+    let write = Function::WriteDataId.with(json!({"id": id}));
+
+    let mut step = Step::changes("mark the volumes", "so that later backups notice a loss of data");
+    for broker in backup.manifest.lineage.brokers.iter().filter(|broker| broker.data_id == *id) {
+        step = step.run(write.op(&volumes.release.target, &broker.pod));
+    }
+    (!step.actions.is_empty()).then(|| step.done("volumes marked"))
+}
+
+fn write_manifest(backup: &Arc<Backup>, retention: &Retention) -> Step {
+    let kept = retention.protected.iter().map(|(id, reason)| format!("also keeps {id}, {reason}"));
+
+    Step::changes("write the manifest", "with the checksums; this completes the backup")
+        .effects(kept.collect())
+        .action(WriteManifest(Arc::clone(backup)))
+        .done(format!("backup {} written", backup.entry.id))
+}
+
+fn delete_earlier(backup: &Arc<Backup>, retention: Retention) -> Option<Step> {
+    let entries = retention.deleted;
+    if entries.is_empty() {
+        return None;
+    }
+
+    let ids: Vec<String> = entries.iter().map(|entry| entry.id.to_string()).collect();
+    let backups = count(ids.len(), "old or incomplete backup");
+    let step = Step::changes("delete earlier backups", "")
+        .effects(vec![format!("deletes {backups}: {}", named(&ids))])
+        .action(DeleteBackups { repository: backup.repository.clone(), entries })
+        .done(format!("{backups} deleted"));
+    Some(step)
+}
+
+/// Has no steps unless a backup was interrupted or has failed.
+pub(super) fn start_again(state: &Live) -> Plan {
+    let release = state.release();
+
+    let mut steps = Vec::new();
+    if state.journal.operation_kind() == Some(OperationKind::Backup)
+        && let Some(set) = &state.manifest()
+    {
+        let volumes = Volumes { release, state, set };
+        let step = Step::changes("start the brokers", "that the backup has left stopped");
+        let step = offline::bring_all_back(state, step, volumes.pod_fate())
+            .repeat(delays::release_any(&release.target, &release.names.pods[0]));
+        steps.push(step.done("all brokers run"));
+    }
+
+    Plan {
+        summary: "end the interrupted backup".to_owned(),
+        no_change_message: "nothing to abandon: no backup was interrupted".into(),
+        next_steps: vec![ready_line(release)],
+        operation: Some(OperationKind::Backup),
+        ..Plan::new("backup create", release, state, steps).abandoning()
+    }
+}

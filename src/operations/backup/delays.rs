@@ -1,0 +1,295 @@
+//! Protects the messages that move by themselves: those that expire into another queue.
+//!
+//! They fall due while the brokers are stopped, or while the backup sits on the shelf, and leave
+//! their queue the moment it starts. So their virtual hosts are held back while the brokers boot,
+//! and then start with the targets first: see `mqctl_holds.erl`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::archive::ASSUMED_RATE;
+use super::counts::CountedQueue;
+use super::manifest::Manifest;
+use crate::engine::Step;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::queues::{QueueName, QueueType};
+use crate::system::units::named;
+
+/// The least time that a backup is assumed to take, in seconds.
+const SHORTEST_BACKUP: u64 = 3600;
+/// The message store of a virtual host can need minutes to stop or start.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+/// A queue with messages that expire, and one of the queues that receive them.
+#[derive(Clone, Copy)]
+pub(super) struct Flow<'a> {
+    pub(super) source: &'a CountedQueue,
+    pub(super) target: &'a CountedQueue,
+}
+
+/// What can be started on its own. All classic queues of a broker start together.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Unit<'a> {
+    QuorumQueue(&'a str),
+    Broker(&'a str),
+}
+
+impl<'a> Unit<'a> {
+    /// Streams start with their broker, even in a virtual host that is held.
+    fn containing(queue: &'a CountedQueue) -> Option<Self> {
+        match queue.kind {
+            QueueType::Classic => queue.members.first().map(|broker| Self::Broker(broker)),
+            QueueType::Quorum => Some(Self::QuorumQueue(&queue.id.name)),
+            QueueType::Stream => None,
+        }
+    }
+}
+
+impl Flow<'_> {
+    fn depends_on_order(&self) -> bool {
+        Unit::containing(self.source) != Unit::containing(self.target)
+    }
+
+    fn can_drop(&self) -> bool {
+        self.source.is_at_most_once && self.depends_on_order()
+    }
+}
+
+fn flows(manifest: &Manifest) -> Vec<Flow<'_>> {
+    let queues: BTreeMap<_, _> = manifest.queues.iter().map(|queue| (&queue.id, queue)).collect();
+
+    let mut flows = Vec::new();
+    for source in &manifest.queues {
+        let is_drained = source.messages == 0 && source.consumers > 0;
+        if source.is_temporary || is_drained || !source.is_due_at(u64::MAX) {
+            continue;
+        }
+
+        let Some(route) = source.route.as_ref().and_then(|id| manifest.routes.get(id)) else {
+            continue;
+        };
+        for name in &route.targets {
+            let id = QueueName { vhost: route.vhost.clone(), name: name.clone() };
+            flows.extend(queues.get(&id).map(|target| Flow { source, target }));
+        }
+    }
+    flows
+}
+
+/// The flows that would run during a rolling backup, between queues that it copies at different
+/// moments. A message that moves in between would be in both copies, or in neither.
+pub(super) fn between_copies(manifest: &Manifest) -> Vec<Flow<'_>> {
+    let duration = 1000 * (SHORTEST_BACKUP + manifest.bytes() / ASSUMED_RATE);
+
+    // In a queue with consumers, a TTL is a safety net and not a delay.
+    let mut flows = flows(manifest);
+    flows.retain(|Flow { source, target }| {
+        source.consumers == 0
+            && source.is_due_at(source.counted_at.saturating_add(duration))
+            && manifest.deciding_copy(source) != manifest.deciding_copy(target)
+    });
+    flows
+}
+
+/// What a restore of this backup can't prevent.
+pub(super) fn warnings(manifest: &Manifest) -> Vec<String> {
+    let mut warnings = Vec::new();
+
+    let flows = flows(manifest);
+    let sources: BTreeSet<_> =
+        flows.iter().filter(|flow| flow.can_drop()).map(|flow| &flow.source.id).collect();
+    if !sources.is_empty() {
+        let names: Vec<String> = sources.iter().map(ToString::to_string).collect();
+        let limit = if Holds::new(manifest).is_empty() {
+            "These brokers can't boot without their virtual hosts, so mqctl can't prevent that"
+        } else {
+            "mqctl starts the targets first, which may not be enough if the routes form a cycle"
+        };
+        warnings.push(format!(
+            "overdue messages are dropped at a restore if their dead-letter target isn't running \
+             yet, because these queues dead-letter at most once: {}. {limit}",
+            named(&names)
+        ));
+    }
+
+    let expiring = manifest.queues.iter().filter(|queue| {
+        queue.kind == QueueType::Quorum && queue.expires.is_some() && queue.messages > 0
+    });
+    let names: Vec<String> = expiring.map(|queue| queue.id.to_string()).collect();
+    if !names.is_empty() {
+        warnings.push(format!(
+            "these quorum queues are deleted with their messages if their `expires` runs out \
+             between the backup and its restore: {}",
+            named(&names)
+        ));
+    }
+    warnings
+}
+
+/// The virtual hosts in which the order of the start decides whether dead letters arrive.
+pub(crate) struct Holds<'a> {
+    manifest: &'a Manifest,
+    vhosts: BTreeMap<&'a String, Vec<Flow<'a>>>,
+}
+
+impl<'a> Holds<'a> {
+    pub(crate) fn new(manifest: &'a Manifest) -> Self {
+        let mut vhosts = BTreeMap::<_, Vec<_>>::new();
+        for flow in flows(manifest).into_iter().filter(Flow::depends_on_order) {
+            vhosts.entry(&flow.source.id.vhost).or_default().push(flow);
+        }
+
+        vhosts.retain(|vhost, flows| {
+            flows.iter().any(Flow::can_drop)
+                && manifest.copies.iter().all(|copy| copy.vhost_folders.contains_key(*vhost))
+        });
+        Self { manifest, vhosts }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.vhosts.is_empty()
+    }
+
+    /// Their folders in the message store of this broker.
+    pub(super) fn folders(&self, ordinal: usize) -> Vec<&'a str> {
+        let folders = &self.manifest.copies[ordinal].vhost_folders;
+        self.vhosts.keys().map(|vhost| folders[*vhost].as_str()).collect()
+    }
+
+    /// Stops the sources before their targets, and holds the virtual hosts at the next boot.
+    pub(super) fn hold(&self, target: &Target) -> Option<Op> {
+        self.call(Function::HoldVhosts, target)
+    }
+
+    pub(super) fn release(&self, target: &Target) -> Option<Op> {
+        self.call(Function::ReleaseVhosts, target)
+    }
+
+    /// For restored brokers. It keeps clients out, so that new messages can't hide lost ones.
+    /// The count lets them in again, with [`Self::admit_clients`].
+    pub(crate) fn release_step(&self, target: &Target) -> Option<Step> {
+        let release = self.release(target)?;
+
+        let mut step = start_step();
+        step.detail += "; clients wait until the messages are counted";
+        for pod in self.manifest.pods() {
+            step = step.repeat(Function::DisconnectClients.without_input().op(target, &pod));
+        }
+        Some(step.repeat(release))
+    }
+
+    pub(crate) fn admit_clients(&self, target: &Target) -> Vec<Op> {
+        let start = Function::StartBroker.with(json!({"seconds": 0}));
+        let pods = if self.is_empty() { Vec::new() } else { self.manifest.pods() };
+        pods.iter().map(|pod| start.op(target, pod)).collect()
+    }
+
+    fn call(&self, function: Function, target: &Target) -> Option<Op> {
+        let vhosts =
+            self.vhosts.iter().map(|(name, flows)| json!({"name": name, "stages": stages(flows)}));
+        let brokers: Vec<&String> = self.manifest.copies.iter().map(|copy| &copy.node).collect();
+
+        let call = function.with(json!({"vhosts": vhosts.collect::<Vec<_>>(), "brokers": brokers}));
+        (!self.is_empty()).then(|| call.within(PATIENCE).op(target, &self.manifest.newest().pod))
+    }
+}
+
+/// The step for [`Holds::release`], without its actions.
+pub(super) fn start_step() -> Step {
+    Step::changes("start the delay queues", "after their dead-letter targets")
+        .done("delay queues started")
+}
+
+/// Starts whatever an interrupted backup has left held. Nothing records the right order by then,
+/// so the quorum queues start first.
+pub(super) fn release_any(target: &Target, pod: &str) -> Op {
+    let call = Function::ReleaseVhosts.with(json!({"vhosts": [], "brokers": []}));
+    call.within(PATIENCE).op(target, pod)
+}
+
+/// Orders the units of one virtual host so that each starts after its targets. A cycle is broken
+/// where the fewest messages are at risk.
+fn stages(flows: &[Flow<'_>]) -> Vec<Value> {
+    // A quorum queue that only receives dead letters starts before the first stage.
+    let classic = flows.iter().map(|flow| flow.target).filter(|it| it.kind == QueueType::Classic);
+    let queues = flows.iter().map(|flow| flow.source).chain(classic);
+    let mut waiting: BTreeSet<Unit<'_>> = queues.filter_map(Unit::containing).collect();
+
+    let mut stages = Vec::new();
+    while !waiting.is_empty() {
+        let mut risks: BTreeMap<_, u64> = waiting.iter().map(|unit| (*unit, 0)).collect();
+        for Flow { source, target } in flows {
+            if Unit::containing(target).is_some_and(|unit| waiting.contains(&unit))
+                && let Some(risk) = Unit::containing(source).and_then(|unit| risks.get_mut(&unit))
+            {
+                let messages = if source.is_at_most_once { source.messages } else { 0 };
+                *risk = risk.saturating_add(1 + messages);
+            }
+        }
+
+        let mut next: Vec<_> = risks.iter().filter(|(_, risk)| **risk == 0).collect();
+        if next.is_empty() {
+            next.extend(risks.iter().min_by_key(|(_, risk)| **risk));
+        }
+
+        let (mut queues, mut brokers) = (Vec::new(), Vec::new());
+        for (unit, _) in next {
+            waiting.remove(unit);
+            match unit {
+                Unit::QuorumQueue(name) => queues.push(name),
+                Unit::Broker(name) => brokers.push(name),
+            }
+        }
+        stages.push(json!({"queues": queues, "brokers": brokers}));
+    }
+    stages
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn queue(name: &str, broker: Option<&str>, messages: u64) -> CountedQueue {
+        let kind = if broker.is_some() { "classic" } else { "quorum" };
+        let queue = json!({
+            "vhost": "/", "name": name, "type": kind, "members": Vec::from_iter(broker),
+            "messages": messages, "transient": 0, "unacked": 0, "consumers": 0,
+            "isTemporary": false, "hasRetention": false, "isAtMostOnce": true,
+        });
+        serde_json::from_value(queue).unwrap()
+    }
+
+    fn order(chain: &[CountedQueue]) -> Value {
+        let flows: Vec<_> =
+            chain.windows(2).map(|pair| Flow { source: &pair[0], target: &pair[1] }).collect();
+        json!(stages(&flows))
+    }
+
+    #[test]
+    fn starts_a_chain_from_its_end() {
+        let chain = [queue("a", Some("one"), 5), queue("b", None, 5), queue("c", Some("two"), 0)];
+        let expected = json!([
+            {"queues": [], "brokers": ["two"]},
+            {"queues": ["b"], "brokers": []},
+            {"queues": [], "brokers": ["one"]},
+        ]);
+        assert_eq!(order(&chain), expected);
+    }
+
+    #[test]
+    fn breaks_a_cycle_where_the_fewest_messages_are_at_risk() {
+        let cycle = |there, back| {
+            [
+                queue("a", Some("one"), there),
+                queue("b", Some("two"), back),
+                queue("c", Some("one"), 0),
+            ]
+        };
+        assert_eq!(order(&cycle(600, 5))[0]["brokers"], json!(["two"]));
+        assert_eq!(order(&cycle(5, 600))[0]["brokers"], json!(["one"]));
+    }
+}

@@ -1,0 +1,268 @@
+//! `manifest.json`: all that a restore must know besides the archives. It contains no secret.
+//!
+//! Anyone who can write to the repository can forge it, so `Manifest::parse` validates every field
+//! that ends up in a path, a command or a pod.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::counts::{CountedQueue, Route};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::MAX_BROKERS;
+use crate::live::journal::recovery::is_broker_name;
+use crate::live::state::lineage::Lineage;
+use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::queues::QueueType;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::{count, is_dns_label, is_dns_name, is_name_char, parse_thousandths};
+use crate::text::printable::is_harmless;
+use crate::ui::output::format_bytes;
+
+/// It changes only if an older mqctl would misread a backup.
+pub(crate) const FORMAT: u32 = 1;
+
+/// No broker has this many bytes, and no queue this many messages. Below it, no sum overflows.
+const LARGEST_NUMBER: u64 = 1 << 44;
+
+/// The home folder in the pods of `verify`. Erlang runs a file that it finds there.
+pub(crate) const SCRATCH_FOLDER: &str = "/tmp";
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Manifest {
+    pub(crate) format: u32,
+    pub(crate) began: Timestamp,
+    /// All brokers were stopped together.
+    pub(crate) is_cold: bool,
+    pub(crate) image: String,
+    pub(crate) pull_secrets: Vec<String>,
+    /// The id of the user that the brokers run as; `None` if the platform assigns it.
+    pub(crate) user: Option<u32>,
+    /// CPU and memory of a broker, as in its container. Use `Self::resources()` for a pod.
+    pub(crate) resources: Value,
+    /// Where the brokers mount their volumes.
+    pub(crate) mount: String,
+    /// Those of mqctl, which decide node names and the default queue type.
+    pub(crate) claim_annotations: BTreeMap<String, String>,
+    /// Empty for a release that mqctl has not installed.
+    pub(crate) profile: String,
+    /// The checksum of the file with the Secrets, ConfigMaps and files that the profile refers to.
+    #[serde(default)]
+    pub(crate) attachments_sha256: Option<String>,
+    /// The namespace of production, if this is a backup of a rehearsal.
+    #[serde(default)]
+    pub(crate) rehearsal_of: Option<String>,
+    pub(crate) username: String,
+    pub(crate) password_fingerprint: Option<String>,
+    #[serde(default)]
+    pub(crate) lineage: Lineage,
+    /// By ordinal, which is from the newest copy to the oldest. It is never empty.
+    pub(crate) copies: Vec<BrokerCopy>,
+    pub(crate) queues: Vec<CountedQueue>,
+    /// The dead-letter routes of the queues, by id.
+    #[serde(default)]
+    pub(crate) routes: BTreeMap<String, Route>,
+}
+
+/// The answer of `mqctl_backup:describe`, and what the copy adds to it.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct BrokerCopy {
+    pub(crate) pod: String,
+    pub(crate) node: String,
+    pub(crate) version: String,
+    pub(crate) khepri: bool,
+    pub(crate) folder: String,
+    pub(crate) flags_file: String,
+    /// Data outside `folder`, which mqctl cannot copy.
+    #[serde(skip_serializing)]
+    pub(crate) other_folders: Vec<String>,
+    /// With fewer free bytes, the broker raises an alarm.
+    #[serde(skip_serializing)]
+    pub(crate) disk_limit: u64,
+    pub(crate) links: Vec<Link>,
+    /// The folder of each virtual host that may be held back while the broker boots.
+    pub(crate) vhost_folders: BTreeMap<String, String>,
+    /// Of the files, and after the copy of the archive.
+    pub(crate) bytes: u64,
+    pub(crate) sha256: String,
+    /// The members of quorum queues that were deleted before the last copy. If such a queue was
+    /// declared again, its old members would outvote the new ones.
+    pub(crate) stale_folders: Vec<String>,
+}
+
+/// A shovel or a federation upstream.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct Link {
+    /// `shovel` or `federation`.
+    pub(crate) plugin: String,
+    pub(crate) name: String,
+}
+
+impl BrokerCopy {
+    pub(crate) fn archive(&self) -> String {
+        format!("{}.tar", self.pod)
+    }
+
+    /// Whether the absolute path belongs to the data of this broker.
+    pub(crate) fn contains(&self, path: &Path) -> bool {
+        let is_inside = path.starts_with(&self.folder) || path == Path::new(&self.flags_file);
+        is_inside && path.components().all(|part| part != Component::ParentDir)
+    }
+
+    /// The least size of a volume. A broker needs room to work, and raises an alarm near the end.
+    pub(crate) fn needed_bytes(&self) -> u64 {
+        self.bytes.saturating_add(self.bytes / 4)
+    }
+
+    pub(crate) fn invalid_field(&self, mount: &str) -> Option<&'static str> {
+        let is_on_volume = |path: &str| is_plain_path(path) && Path::new(path).starts_with(mount);
+        let is_in_folder =
+            |path: &String| self.contains(Path::new(path)) && path.chars().all(is_harmless);
+
+        first_invalid([
+            ("pod", is_dns_name(&self.pod)),
+            ("node", is_broker_name(&self.node) && is_word(&self.node, "@")),
+            ("version", is_word(&self.version, "+~")),
+            ("folder", is_on_volume(&self.folder)),
+            (
+                "flagsFile",
+                is_on_volume(&self.flags_file) && self.flags_file.ends_with("feature_flags"),
+            ),
+            ("staleFolders", self.stale_folders.iter().all(is_in_folder)),
+            ("vhostFolders", self.vhost_folders.values().all(|name| is_word(name, ""))),
+            ("bytes", self.bytes < LARGEST_NUMBER),
+            ("sha256", self.sha256.chars().all(|c| c.is_ascii_hexdigit())),
+        ])
+    }
+}
+
+/// Whether the text is a single word that can't be taken for a flag.
+fn is_word(text: &str, punctuation: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(|c| is_name_char(c) || punctuation.contains(c))
+}
+
+/// An absolute path below the root, in which neither a shell nor Kubernetes would expand anything.
+/// tar gets it without the leading `/`.
+fn is_plain_path(path: &str) -> bool {
+    let mut parts = Path::new(path).components();
+    parts.next() == Some(Component::RootDir)
+        && parts.clone().next().is_some()
+        && parts.all(|part| part != Component::ParentDir)
+        && !path.trim_start_matches('/').starts_with('-')
+        && path.chars().all(|c| is_name_char(c) || "/@+=".contains(c))
+}
+
+fn first_invalid<const N: usize>(checks: [(&'static str, bool); N]) -> Option<&'static str> {
+    checks.into_iter().find(|(_, is_valid)| !is_valid).map(|(field, _)| field)
+}
+
+impl Manifest {
+    /// # Errors
+    /// The text is damaged, or comes from a newer mqctl.
+    pub fn parse(text: &str) -> Result<Self> {
+        let manifest: Self = serde_json::from_str(text).context("the file is damaged")?;
+        ensure!(manifest.format == FORMAT, "format {} needs a newer mqctl", manifest.format);
+
+        let of_copies = || manifest.copies.iter().find_map(|it| it.invalid_field(&manifest.mount));
+        if let Some(field) = manifest.invalid_field().or_else(of_copies) {
+            bail!("the file is damaged: `{field}` is invalid");
+        }
+        Ok(manifest)
+    }
+
+    fn invalid_field(&self) -> Option<&'static str> {
+        let brokers = self.copies.len();
+        let pods: BTreeSet<&String> = self.copies.iter().map(|copy| &copy.pod).collect();
+        let is_scratch_folder = Path::new(&self.mount) == Path::new(SCRATCH_FOLDER);
+
+        first_invalid([
+            ("copies", (1..=MAX_BROKERS as usize).contains(&brokers) && pods.len() == brokers),
+            ("image", is_word(&self.image, "/:@")),
+            ("pullSecrets", self.pull_secrets.iter().all(|name| is_dns_name(name))),
+            ("rehearsalOf", self.rehearsal_of.as_deref().is_none_or(is_dns_label)),
+            ("lineage", self.lineage.is_valid()),
+            ("user", self.user != Some(0)),
+            ("mount", is_plain_path(&self.mount) && !is_scratch_folder),
+            ("username", self.username.chars().all(is_harmless)),
+            ("queues", self.queues.iter().all(|queue| queue.messages < LARGEST_NUMBER)),
+        ])
+    }
+
+    /// The `resources` of a container, without devices or anything else that the file may ask for.
+    pub(crate) fn resources(&self) -> Value {
+        let mut resources = json!({});
+        for bound in ["requests", "limits"] {
+            for name in ["cpu", "memory", "ephemeral-storage"] {
+                let amount = self.resources[bound][name].as_str();
+                if let Some(amount) = amount.filter(|it| parse_thousandths(it).is_some()) {
+                    resources[bound][name] = amount.into();
+                }
+            }
+        }
+        resources
+    }
+
+    pub(crate) fn newest(&self) -> &BrokerCopy {
+        &self.copies[0]
+    }
+
+    pub(crate) fn pods(&self) -> Vec<String> {
+        self.copies.iter().map(|copy| copy.pod.clone()).collect()
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.copies.iter().map(|copy| copy.bytes).sum()
+    }
+
+    /// The ordinal of the copy whose moment this queue has after the restore of a rolling backup.
+    /// That is its newest copy, except that any majority of a stream's members may choose its writer.
+    pub(crate) fn deciding_copy(&self, queue: &CountedQueue) -> Option<usize> {
+        let is_member = |copy: &BrokerCopy| queue.members.contains(&copy.node);
+        match queue.kind {
+            QueueType::Stream => self.copies.iter().rposition(is_member),
+            QueueType::Classic | QueueType::Quorum => self.copies.iter().position(is_member),
+        }
+    }
+
+    /// Without the transient ones.
+    pub(crate) fn messages(&self) -> u64 {
+        self.queues.iter().map(CountedQueue::lasting).sum()
+    }
+
+    /// `3 brokers · 1.2Gi · 208,557 messages`
+    pub fn summary(&self) -> String {
+        let brokers = count(self.copies.len(), "broker");
+        format!(
+            "{brokers} · {} · {}",
+            format_bytes(self.bytes()),
+            count(self.messages(), "message")
+        )
+    }
+
+    /// The numbers of running brokers through which a restore goes.
+    ///
+    /// Started together, the older copies would be a majority, and each Raft cluster would elect its
+    /// own moment. So one broker joins at a time, and each first majority contains the newest
+    /// member. Khepri boots only with a majority, so these brokers start together.
+    pub(crate) fn start_sequence(&self) -> impl Iterator<Item = usize> + use<> {
+        let all = self.copies.len();
+        let first = match (self.is_cold, self.newest().khepri) {
+            (true, _) => all,
+            (false, true) => all / 2 + 1,
+            (false, false) => 1,
+        };
+        first..=all
+    }
+
+    /// Succeeds when the first `size` brokers have elected all that they can.
+    pub(crate) fn await_leaders(&self, target: &Target, size: usize) -> Op {
+        Function::AwaitLeaders.with(json!({"size": size})).op(target, &self.newest().pod)
+    }
+}

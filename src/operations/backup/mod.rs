@@ -1,0 +1,16 @@
+//! Copies the brokers' volumes to a repository, and accounts for the messages in them.
+
+pub(crate) mod archive;
+pub(crate) mod attachments;
+mod balance;
+pub(crate) mod counts;
+pub mod create;
+pub(crate) mod delays;
+pub mod manifest;
+pub(crate) mod move_volumes;
+pub(crate) mod offer;
+pub(crate) mod repository;
+pub(crate) mod retention;
+pub(crate) mod schedule;
+pub mod verify;
+pub(crate) mod volumes;

@@ -1,0 +1,90 @@
+//! Gives the name of a broker's claim to the new volume, and sets the old one aside. The claims
+//! show how far an interrupted swap has come.
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::chart::ResourceNames;
+use crate::engine::Task;
+use crate::engine::execution::Execution;
+use crate::kube::objects::{self, Kind};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::state::VolumeClaim;
+use crate::operations::brokers::volumes::{self, FINAL_METADATA, fetch, volume_of};
+use crate::profile::Release;
+
+pub(super) fn new_name(claim: &str) -> String {
+    format!("{claim}-mqctl-new")
+}
+
+pub(super) fn new_claim(release: &Release, old: &VolumeClaim) -> Value {
+    let storage = &release.profile.storage;
+    let metadata = json!({
+        "name": new_name(&old.metadata.name),
+        "annotations": {FINAL_METADATA: volumes::final_metadata(old)},
+    });
+    let spec = json!({
+        "accessModes": old.spec.access_modes,
+        "storageClassName": storage.class.as_ref().unwrap_or(&old.spec.storage_class_name),
+        "resources": {"requests": {"storage": storage.size.as_str()}},
+    });
+    volumes::claim(&metadata, &spec)
+}
+
+#[derive(Debug)]
+pub(super) struct SwapVolumes {
+    pub(super) claim: String,
+    /// If not, the task only finishes a swap that has begun, and else deletes the new volume.
+    pub(super) is_copied: bool,
+}
+
+impl Task for SwapVolumes {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        let new = new_name(&self.claim);
+        let mut ops = volumes::rename_ops(target, "VOLUME", &self.claim);
+        let owned = [Kind::PersistentVolumeClaim.named(&new)];
+        ops.push(volumes::delete(target, &new).affecting(target, &owned));
+        ops
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let target = &run.plan.target;
+        let Some(new) = fetch(run, "persistentvolumeclaim", &new_name(&self.claim))? else {
+            ensure!(!self.is_copied, "the new volume of `{}` is gone", self.claim);
+            return Ok(());
+        };
+        let name = objects::name(&new);
+        ensure!(
+            objects::annotation(&new, FINAL_METADATA).is_some(),
+            "claim `{name}` is not mqctl's"
+        );
+
+        let present = fetch(run, "persistentvolumeclaim", &self.claim)?;
+        if let Some(old) = present.filter(|present| volume_of(present) != volume_of(&new)) {
+            let volume = fetch(run, "persistentvolume", volume_of(&old))?
+                .context("the old volume is gone")?;
+            let has_begun = volume["spec"]["claimRef"]["name"] != self.claim.as_str();
+            if !has_begun && !self.is_copied {
+                return run.require(volumes::delete(target, name).command()).map(drop);
+            }
+
+            self.require_unused(run)?;
+            volumes::set_aside(run, &old)?;
+        }
+        volumes::put_in_place(run, &new, &self.claim)
+    }
+}
+
+impl SwapVolumes {
+    /// Another program may have recreated the StatefulSet. The copy would then lack messages.
+    fn require_unused(&self, run: &Execution<'_>) -> Result<()> {
+        let names = &run.plan.names;
+        for (pod, _) in
+            names.pods.iter().zip(&names.claims).filter(|(_, claim)| **claim == self.claim)
+        {
+            ensure!(fetch(run, "pod", pod)?.is_none(), "`{pod}` has started during its copy");
+        }
+        Ok(())
+    }
+}

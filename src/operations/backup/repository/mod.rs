@@ -1,0 +1,295 @@
+//! The backups in a folder or a restic repository. Both hold files `NAMESPACE/RELEASE/ID/NAME`.
+//!
+//! A backup exists only if it has its manifest, which is written last and deleted first.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{Read, Write};
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result};
+
+use super::manifest::Manifest;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::live::credentials::approval::{Approval, Request};
+use crate::live::state::ClusterState;
+use crate::live::state::backup::{BackupId, BackupNote};
+use crate::profile::backup::Location;
+use crate::system::process::CommandRunner;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::{is_dns_label, named};
+use crate::text::printable::one_line;
+use restic::Restic;
+
+mod folder;
+mod restic;
+
+/// restic takes the password of a repository from one of these.
+pub(crate) const PASSWORD_VARIABLES: [&str; 3] =
+    ["RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND"];
+
+pub(crate) const MANIFEST: &str = "manifest.json";
+/// The name of this file ends with the time of a successful `verify`, in seconds since 1970.
+const VERIFIED: &str = "verified-";
+/// The name of this file ends with the uid of mqctl's Secret. Releases in two clusters may have the
+/// same name and namespace, and must not delete each other's backups.
+const ORIGIN: &str = "origin-";
+/// Bytes. A manifest has about 200 for each queue.
+const LARGEST_MANIFEST: u64 = 64 << 20;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Repository {
+    pub(crate) location: Location,
+    tools: CommandRunner,
+}
+
+/// The files of one backup, which may be incomplete.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) id: BackupId,
+    pub(crate) namespace: String,
+    release: String,
+    /// By their names. The value is the path in a folder, or the id of restic's snapshot.
+    files: BTreeMap<String, String>,
+}
+
+/// A complete backup.
+#[derive(Clone, Debug)]
+pub(crate) struct Backup {
+    pub(crate) repository: Repository,
+    pub(crate) entry: Entry,
+    pub(crate) manifest: Manifest,
+}
+
+impl Entry {
+    pub(crate) fn new(target: &Target, now: jiff::Timestamp) -> Self {
+        Self {
+            id: BackupId::at(now),
+            namespace: target.namespace.clone(),
+            release: target.release.clone(),
+            files: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        self.files.contains_key(MANIFEST)
+    }
+
+    fn file(&self, name: &str) -> Result<&String> {
+        self.files.get(name).with_context(|| {
+            format!("backup {} is incomplete: `{}` is missing", self.id, one_line(name))
+        })
+    }
+
+    pub(crate) fn is_from(&self, target: &Target, state: &ClusterState) -> bool {
+        self.namespace == target.namespace && self.files.contains_key(&origin_file(state))
+    }
+
+    /// Whether the same installation has made both backups.
+    pub(crate) fn has_same_origin(&self, other: &Self) -> bool {
+        self.namespace == other.namespace && self.origin() == other.origin()
+    }
+
+    fn origin(&self) -> Option<&String> {
+        self.files.keys().find(|name| name.starts_with(ORIGIN))
+    }
+
+    pub(crate) fn verified(&self) -> Option<Timestamp> {
+        let times =
+            self.files.keys().filter_map(|name| name.strip_prefix(VERIFIED)?.parse::<u32>().ok());
+        times.max().map(|seconds| Timestamp(seconds.into()))
+    }
+}
+
+/// Without mqctl's Secret, the first volume stands for the installation.
+pub(crate) fn origin_file(state: &ClusterState) -> String {
+    let of_volume = state.claims.first().map(|claim| &claim.metadata.uid);
+    format!(
+        "{ORIGIN}{}",
+        state.secret_annotations.uid.as_ref().or(of_volume).map_or("", String::as_str)
+    )
+}
+
+impl Repository {
+    pub(crate) fn folder(context: &Context, path: PathBuf) -> Self {
+        Self { location: Location::Folder(path), tools: context.tools.clone() }
+    }
+
+    /// # Errors
+    /// restic or its password is missing, or the repository lacks the user's approval.
+    pub(crate) fn restic(context: &Context, repository: String) -> Result<Self> {
+        let location = Location::Restic(repository);
+        if location.can_run_commands() {
+            require_approval(context, &location)?;
+        }
+
+        restic::require_usable(context)?;
+        Ok(Self { location, tools: context.tools.clone() })
+    }
+
+    /// The backups of the releases with this name in all namespaces, the newest first.
+    pub(crate) fn entries(&self, release: &str) -> Result<Vec<Entry>> {
+        let files = match &self.location {
+            Location::Folder(root) => folder::list(root, release)?,
+            Location::Restic(place) => Restic(&self.tools, place).list()?.unwrap_or_default(),
+        };
+
+        let mut backups: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+        for (key, handle) in files {
+            if let [namespace, own, id, name] = key.split('/').collect::<Vec<_>>()[..]
+                && own == release
+                && is_dns_label(namespace)
+                && let Ok(id) = BackupId::try_from(id.to_owned())
+            {
+                let backup = backups.entry((id, namespace.to_owned())).or_default();
+                backup.insert(name.to_owned(), handle);
+            }
+        }
+
+        let entry =
+            |((id, namespace), files)| Entry { id, namespace, release: release.to_owned(), files };
+        Ok(backups.into_iter().rev().map(entry).collect())
+    }
+
+    /// Reads the backup with this id, or else the newest one. Backups from other namespaces count
+    /// only if the target's own has none.
+    pub(crate) fn select(&self, target: &Target, id: Option<&str>) -> Result<Backup> {
+        let refusal = |message| Failure::before_changes(ErrorKind::Usage, message);
+        let all = self.entries(&target.release)?;
+
+        let mut candidates: Vec<&Entry> = all
+            .iter()
+            .filter(|entry| id.map_or(entry.is_complete(), |id| id == entry.id.as_str()))
+            .collect();
+        if candidates.iter().any(|entry| entry.namespace == target.namespace) {
+            candidates.retain(|entry| entry.namespace == target.namespace);
+        }
+
+        let complete = all.iter().filter(|entry| entry.is_complete());
+        let known: Vec<String> =
+            complete.map(|entry| format!("{} from `{}`", entry.id, entry.namespace)).collect();
+        let mut failure = match candidates.as_slice() {
+            [newest, ..] if candidates.iter().all(|other| other.namespace == newest.namespace) => {
+                return self.read(newest);
+            }
+            [] => {
+                let backup =
+                    id.map_or("backup".to_owned(), |id| format!("backup `{}`", one_line(id)));
+                refusal(format!("`{self}` has no {backup} of `{}`", target.release))
+            }
+            _ => refusal(format!(
+                "`{self}` has backups of `{}` from several namespaces",
+                target.release
+            )),
+        };
+        if !known.is_empty() {
+            failure = failure.hint(format!("name one of these: {}", named(&known)));
+        }
+        Err(failure.into())
+    }
+
+    /// # Errors
+    /// The manifest is damaged, or an archive is missing.
+    pub(crate) fn read(&self, entry: &Entry) -> Result<Backup> {
+        let manifest = self.get(entry, MANIFEST, &mut |file| {
+            Manifest::parse(&std::io::read_to_string(file.take(LARGEST_MANIFEST))?)
+        })?;
+        for copy in &manifest.copies {
+            entry.file(&copy.archive())?;
+        }
+        Ok(Backup { repository: self.clone(), entry: entry.clone(), manifest })
+    }
+
+    /// Checks that so many more bytes can be stored, as far as that can be known.
+    pub(crate) fn require_room(&self, bytes: u64) -> Result<()> {
+        match &self.location {
+            Location::Folder(root) => folder::require_room(root, bytes),
+            Location::Restic(_) => Ok(()),
+        }
+    }
+
+    /// Creates the repository if it does not exist.
+    pub(crate) fn prepare(&self) -> Result<()> {
+        match &self.location {
+            Location::Folder(root) => folder::prepare(root),
+            Location::Restic(place) => Restic(&self.tools, place).prepare(),
+        }
+    }
+
+    /// The file exists afterwards only if `write` has succeeded.
+    pub(crate) fn put<T>(
+        &self,
+        entry: &Entry,
+        name: &str,
+        write: &mut dyn FnMut(&mut dyn Write) -> Result<T>,
+    ) -> Result<T> {
+        let key = format!("{}/{}/{}/{name}", entry.namespace, entry.release, entry.id);
+        match &self.location {
+            Location::Folder(root) => folder::put(&root.join(key), write),
+            Location::Restic(place) => Restic(&self.tools, place).put(&key, name, write),
+        }
+    }
+
+    pub(crate) fn get<T>(
+        &self,
+        entry: &Entry,
+        name: &str,
+        read: &mut dyn FnMut(&mut dyn Read) -> Result<T>,
+    ) -> Result<T> {
+        let handle = entry.file(name)?;
+        let result = match &self.location {
+            Location::Folder(_) => read(&mut fs_err::File::open(handle)?),
+            Location::Restic(place) => Restic(&self.tools, place).get(handle, name, read),
+        };
+        result.with_context(|| format!("`{}` of backup {}", one_line(name), entry.id))
+    }
+
+    pub(crate) fn delete(&self, entries: &[Entry]) -> Result<()> {
+        let mut files: Vec<_> = entries.iter().flat_map(|entry| &entry.files).collect();
+        files.sort_by_key(|(name, _)| *name != MANIFEST);
+        let handles: Vec<&str> = files.iter().map(|(_, handle)| handle.as_str()).collect();
+
+        match &self.location {
+            _ if handles.is_empty() => Ok(()),
+            Location::Folder(_) => folder::delete(&handles),
+            Location::Restic(place) => Restic(&self.tools, place).delete(&handles),
+        }
+    }
+}
+
+/// This applies to `--repository` too, because the user may have pasted it.
+fn require_approval(context: &Context, location: &Location) -> Result<()> {
+    let request = Request {
+        heading: "restic starts rclone or ssh for this repository, which can run any command",
+        listing: format!("  {location}"),
+        question: "Use it now, and later without asking? [y/N]",
+        refusal: "the backup repository can run a command, and was not approved on this computer",
+        hint: "run the same command at a terminal to approve it".into(),
+    };
+    Approval::of(["repository".to_owned(), location.to_string()]).require(context, request)
+}
+
+impl fmt::Display for Repository {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.location.fmt(formatter)
+    }
+}
+
+impl Backup {
+    pub(crate) fn note(&self) -> BackupNote {
+        BackupNote {
+            id: self.entry.id.clone(),
+            repository: self.repository.location.clone(),
+            time: self.manifest.began,
+            messages: self.manifest.messages(),
+            lineage: self.manifest.lineage.clone(),
+        }
+    }
+
+    pub(crate) fn mark_verified(&self, now: Timestamp) -> Result<()> {
+        let name = format!("{VERIFIED}{}", now.0);
+        self.repository.put(&self.entry, &name, &mut |file| Ok(writeln!(file, "{now}")?))
+    }
+}

@@ -1,0 +1,342 @@
+//! The `CronJob` of `backup.schedule`. It lies outside the Helm release, so it works with any chart.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+use super::archive::ASSUMED_RATE;
+use super::attachments::{self, files};
+use super::create::planner::RESTART;
+use super::repository::PASSWORD_VARIABLES;
+use super::volumes::{LONGEST_COPY, RESTART_OF_POD, Volumes};
+use crate::context::Context;
+use crate::engine::{Guard, Step};
+use crate::kube::kubectl;
+use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::{Kind, ObjectName};
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::live::state::backup::{BackupJob, SCHEDULE};
+use crate::profile::Release;
+use crate::profile::backup::Location;
+use crate::system::digest;
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretStore;
+use crate::text::{Text, text};
+use crate::ui::output::format_age;
+
+const KINDS: [Kind; 4] = [Kind::CronJob, Kind::RoleBinding, Kind::Role, Kind::ServiceAccount];
+
+/// In bytes. Kubernetes allows 1 MiB for the data of a Secret.
+const LARGEST_FILES: usize = 1_000_000;
+
+/// The step that makes the cluster follow the profile. `rendered` are the objects of the chart.
+pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value]) -> Option<Step> {
+    let Release { profile, target, names } = release;
+    let Some(schedule) = &profile.backup.schedule else { return delete(release, state) };
+
+    let rendered = with_stateful_sets(rendered).into_iter().find(|it| it["kind"] == "StatefulSet");
+    let set = &rendered.or_else(|| state.manifest()).unwrap_or_default();
+    let volumes = Volumes { release, state, set };
+
+    let mut objects = objects(&volumes);
+    let (files_secret, warning) = files_secret(release);
+    let digest = digest::sha256_prefix([json!([objects, files_secret]).to_string().as_bytes()], 12);
+    if state.backup_job.as_ref().and_then(|job| job.metadata.annotation(SCHEDULE)) == Some(&digest)
+    {
+        return None;
+    }
+    for object in &mut objects {
+        object["metadata"]["annotations"] = json!({SCHEDULE: digest});
+    }
+
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    let title = format!("CronJob {}", BackupJob::name(&target.release));
+    let files_secret = vec![StdinPart::hidden("files of the profile", files_secret.to_string())];
+    let mut step = Step::changes(&title, format!("makes a backup at `{schedule}` (UTC)"))
+        .effects(effects(&title, &volumes))
+        .run(kubectl::annotate_secret(target, &names.secret, SCHEDULE, &digest))
+        .run(kubectl::apply(target, &[files::secret(target)], files_secret))
+        .run(kubectl::apply(target, &object_names(target), vec![StdinPart::Text(list.to_string())]))
+        .done(format!("{title} written"));
+    step.warnings.extend(warning.map(Text::from));
+
+    // A restore may create the Secret in an earlier step.
+    let is_restored = |name: &String| profile.restored.get(&format!("secret/{name}")).is_some();
+    if let Some(name) = profile.backup.secret.clone().filter(|name| !is_restored(name)) {
+        step.guards.push(Arc::new(JobSecret { target: target.clone(), name }));
+    }
+    Some(step)
+}
+
+/// The job has no checkout, so it gets the files that the profile refers to from a Secret. Also
+/// returns a warning if they can't be stored there.
+fn files_secret(release: &Release) -> (Value, Option<String>) {
+    let target = &release.target;
+    let mut secret = json!({
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {"name": files::secret(target).name, "labels": target.own_labels()},
+    });
+
+    let reason = match files::pack(&release.profile) {
+        Ok(None) => return (secret, None),
+        Ok(Some(archive)) if archive.len() <= LARGEST_FILES => {
+            secret["data"] = json!({files::KEY: STANDARD.encode(archive)});
+            return (secret, None);
+        }
+        Ok(Some(_)) => "they are too large for a Secret".to_owned(),
+        Err(error) => format!("{error:#}"),
+    };
+    (secret, Some(format!("scheduled backups will lack the files of the profile: {reason}")))
+}
+
+/// Warns if the job won't find its password. That's no reason to refuse the plan: the Secret can be
+/// created afterwards, and a restore into a new cluster must not depend on it.
+#[derive(Debug)]
+struct JobSecret {
+    target: Target,
+    name: String,
+}
+
+impl Guard for JobSecret {
+    fn check(&self, context: &Context) -> Result<Vec<Text>> {
+        let Self { target, name } = self;
+
+        let get = kubectl::get(target, &[format!("secret/{name}")]);
+        let reply = context.tools.run(&get, &SecretStore::default())?;
+        if !reply.success() {
+            return Ok(vec![format!("can't check that the backup Secret `{name}` exists").into()]);
+        }
+
+        let has_password =
+            |secret: &Value| PASSWORD_VARIABLES.iter().any(|key| secret["data"].get(key).is_some());
+        let create =
+            target.kubectl(&["create", "secret", "generic", name, "--from-env-file=restic.env"]);
+        let (problem, fix) = match kubectl::items(&reply).first() {
+            Some(secret) if has_password(secret) => return Ok(Vec::new()),
+            Some(_) => {
+                let print = create.args(["--dry-run=client", "--output=yaml"]);
+                let merge = target.kubectl(&["apply", "--server-side", "--filename", "-"]);
+                ("has no RESTIC_PASSWORD", text![print, " | ", merge])
+            }
+            None => ("does not exist", create.into()),
+        };
+
+        let advice = format!(
+            "scheduled backups will fail, because Secret `{name}` {problem}. Put RESTIC_PASSWORD and \
+             the storage's access keys into restic.env, as NAME=VALUE lines, then run: "
+        );
+        Ok(vec![text![advice, fix]])
+    }
+}
+
+/// `None` if the release has no schedule.
+pub(crate) fn delete(release: &Release, state: &ClusterState) -> Option<Step> {
+    let Release { target, names, .. } = release;
+    state.secret_annotations.backup_schedule.as_ref()?;
+
+    let name = BackupJob::name(&target.release);
+    let step = Step::changes(format!("delete CronJob {name}"), "its backups stay")
+        .run(kubectl::delete(target, &object_names(target)))
+        .run(kubectl::delete(target, &[files::secret(target)]))
+        .run(kubectl::remove_annotation(target, &names.secret, SCHEDULE))
+        .done(format!("CronJob {name} deleted"));
+    Some(step)
+}
+
+fn object_names(target: &Target) -> [ObjectName; 4] {
+    KINDS.map(|kind| kind.named(&BackupJob::name(&target.release)))
+}
+
+/// What the job runs, and what [`rules`] allow it to do.
+fn effects(title: &str, volumes: &Volumes<'_>) -> Vec<String> {
+    let settings = &volumes.release.profile.backup;
+    let image = settings.image.as_deref().unwrap_or_default();
+    let secret = settings.secret.as_deref().unwrap_or_default();
+
+    let mut effects = vec![
+        format!("{title} runs the image `{image}` with Secret `{secret}`"),
+        downtime(volumes),
+        "its service account may read the password, the Erlang cookie and the Secrets that the profile \
+         refers to, run commands in the brokers, create ConfigMaps, and write the release's journal"
+            .to_owned(),
+    ];
+    if volumes.needs_helper_pods() {
+        let further = "it may also replace the StatefulSet and its pods, and create helper pods and run \
+                       commands in them; such a pod could mount any Secret in the namespace";
+        effects.push(further.to_owned());
+    }
+    effects
+}
+
+fn downtime(volumes: &Volumes<'_>) -> String {
+    let Release { profile, names, .. } = volumes.release;
+    let restart = if volumes.needs_helper_pods() { RESTART_OF_POD } else { RESTART };
+    let per_gibibyte = format_age((1 << 30) / ASSUMED_RATE);
+
+    if profile.backup.cold || names.pods.len() < 3 {
+        let restart = format_age(restart * names.pods.len() as u64);
+        return format!(
+            "every backup stops all brokers, so all queues are unavailable for about {restart} plus \
+             {per_gibibyte} per GiB of data"
+        );
+    }
+    format!(
+        "every backup stops each broker for about {} plus {per_gibibyte} per GiB of data: one at a \
+         time where that is safe, otherwise all together",
+        format_age(restart)
+    )
+}
+
+fn objects(volumes: &Volumes<'_>) -> [Value; 4] {
+    const RBAC: &str = "rbac.authorization.k8s.io/v1";
+
+    let Release { profile, target, .. } = volumes.release;
+    let name = BackupJob::name(&target.release);
+    let metadata = json!({"name": name, "labels": target.own_labels()});
+
+    // A further try also starts the broker that a killed one has left stopped.
+    let job =
+        json!({"backoffLimit": 1, "activeDeadlineSeconds": LONGEST_COPY, "template": pod(volumes)});
+    [
+        json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}),
+        json!({"apiVersion": RBAC, "kind": "Role", "metadata": metadata, "rules": rules(volumes)}),
+        json!({
+            "apiVersion": RBAC,
+            "kind": "RoleBinding",
+            "metadata": metadata,
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": name}],
+        }),
+        json!({
+            "apiVersion": "batch/v1",
+            "kind": "CronJob",
+            "metadata": metadata,
+            "spec": {
+                "schedule": profile.backup.schedule,
+                "timeZone": "Etc/UTC",
+                "concurrencyPolicy": "Forbid",
+                // A missed backup must not stop brokers at another time of day.
+                "startingDeadlineSeconds": 3600,
+                "successfulJobsHistoryLimit": 1,
+                "jobTemplate": {"spec": job},
+            },
+        }),
+    ]
+}
+
+fn rules(volumes: &Volumes<'_>) -> Vec<Value> {
+    let Release { target, names, .. } = volumes.release;
+    let rule = |group: &str, resources: &[&str], verbs: &[&str], names: &[&String]| json!({"apiGroups": [group], "resources": resources, "verbs": verbs, "resourceNames": names});
+    let pods: Vec<&String> = names.pods.iter().collect();
+
+    let attached = attached_objects(volumes);
+    let attached_of = |kind| attached.iter().filter(move |it| it.kind == kind).map(|it| &it.name);
+    let config_maps: Vec<&String> = [&names.evidence, &names.start_gate]
+        .into_iter()
+        .chain(attached_of(Kind::ConfigMap))
+        .collect();
+    let secrets: Vec<&String> = attached_of(Kind::Secret).chain([&names.retired]).collect();
+
+    let mut rules = vec![
+        rule("apps", &["statefulsets"], &["get", "list"], &[]),
+        rule("", &["pods", "services", "persistentvolumeclaims"], &["get", "list"], &[]),
+        rule("", &["pods/log"], &["get"], &pods),
+        rule("", &["pods/exec"], &["get", "create"], &pods),
+        rule("", &["configmaps"], &["get"], &config_maps),
+        rule("", &["configmaps"], &["get", "update"], &[&names.journal]),
+        rule("", &["secrets"], &["get"], &secrets),
+        // Kubernetes can't limit a plain `create` to a name.
+        rule("", &["configmaps"], &["create"], &[]),
+        rule("coordination.k8s.io", &["leases"], &["create"], &[]),
+        rule(
+            "coordination.k8s.io",
+            &["leases"],
+            &["get", "update", "patch", "delete"],
+            &[&names.lease],
+        ),
+    ];
+    if target.has_operator {
+        rules.push(rule("rabbitmq.com", &["rabbitmqclusters"], &["get"], &[&target.release]));
+    }
+    if volumes.needs_helper_pods() {
+        // mqctl creates these objects with server-side apply, which can be limited to names.
+        let all_pods: Vec<&String> = names.pods.iter().chain(&names.volume_readers).collect();
+        let changes = ["create", "patch", "delete"];
+        rules.extend([
+            rule("apps", &["statefulsets"], &changes, &[&names.stateful_set]),
+            rule("apps", &["statefulsets"], &["watch"], &[]),
+            rule("apps", &["controllerrevisions"], &["list"], &[]),
+            rule("", &["pods"], &changes, &all_pods),
+            rule("", &["pods"], &["watch"], &[]),
+            rule("", &["pods/exec"], &["get", "create"], &all_pods),
+            rule("", &["configmaps"], &["list"], &[]),
+        ]);
+    }
+    rules
+}
+
+/// The objects that the job stores with each backup.
+fn attached_objects(volumes: &Volumes<'_>) -> Vec<ObjectName> {
+    let Volumes { release, set, .. } = *volumes;
+    let fields = release.profile.text.fields();
+
+    let mut objects = attachments::referenced(release, &fields, set);
+    objects.extend(attachments::own_secrets(release));
+    objects.extend(attachments::schedule_secret(&fields));
+    objects.push(files::secret(&release.target));
+    objects
+}
+
+/// The job finds the release in the cluster, and needs neither profile nor chart.
+fn pod(volumes: &Volumes<'_>) -> Value {
+    let Release { profile, target, .. } = volumes.release;
+    let settings = &profile.backup;
+
+    let release = format!("{}/{}", target.namespace, target.release);
+    let mut command = ["mqctl", "backup", "create", &release, "--yes"].map(str::to_owned).to_vec();
+    command.extend(settings.repository.iter().map(|location| format!("--repository={location}")));
+    command.extend(settings.keep.map(|keep| format!("--keep={keep}")));
+    command.extend(settings.cold.then(|| "--cold".to_owned()));
+    if settings.repository.as_ref().is_some_and(Location::can_run_commands) {
+        command.push("--allow-commands".to_owned());
+    }
+
+    let mut security = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
+    if !volumes.state.assigns_users {
+        security["runAsUser"] = json!(65534);
+    }
+    let pull_secrets = volumes.set["spec"]["template"]["spec"]["imagePullSecrets"].as_array();
+
+    json!({
+        "metadata": {"labels": {"mqctl/backup": target.release}},
+        "spec": {
+            "serviceAccountName": BackupJob::name(&target.release),
+            "restartPolicy": "Never",
+            // After SIGTERM, mqctl starts the stopped broker.
+            "terminationGracePeriodSeconds": 180,
+            "enableServiceLinks": false,
+            "imagePullSecrets": pull_secrets.cloned().unwrap_or_default(),
+            "securityContext": security,
+            "containers": [{
+                "name": "backup",
+                "image": settings.image,
+                "command": command,
+                "env": [{"name": "HOME", "value": "/tmp"}],
+                "envFrom": [{"secretRef": {"name": settings.secret}}],
+                "resources": {"requests": {"cpu": "100m", "memory": "256Mi"}, "limits": {"cpu": "2", "memory": "1Gi"}},
+                "securityContext": {
+                    "allowPrivilegeEscalation": false,
+                    "readOnlyRootFilesystem": true,
+                    "capabilities": {"drop": ["ALL"]},
+                },
+                "volumeMounts": [{"name": "scratch", "mountPath": "/tmp"}],
+            }],
+            "volumes": [{"name": "scratch", "emptyDir": {}}],
+        },
+    })
+}

@@ -1,0 +1,33 @@
+//! Decides whether the copies boot with the code that the release runs anyway.
+//!
+//! The manifest names the image, and the path at which its own files cover those of the image.
+//! Either one lets the author of a backup choose the program.
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::helm::privileges::repository_of;
+use crate::kube::kubectl;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::operations::backup::manifest::Manifest;
+use crate::profile::Release;
+use crate::system::secret::SecretStore;
+
+/// Whether the profile or the running brokers have the same image repository and the same mount.
+/// The tag may differ, because the release may have been upgraded since.
+pub(crate) fn is_familiar(context: &Context, live: &Release, manifest: &Manifest) -> Result<bool> {
+    let Release { profile, target, names } = live;
+    let saved = repository_of(&manifest.image);
+    if repository_of(&profile.image.repository) == saved && names.volume == manifest.mount {
+        return Ok(true);
+    }
+
+    let get = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
+    let objects = kubectl::items(&context.tools.run(&get, &SecretStore::default())?);
+    let set = StatefulSet::find(&objects, &names.stateful_set)?;
+
+    Ok(set.as_ref().and_then(StatefulSet::broker_container).is_some_and(|broker| {
+        broker.image.as_deref().map(repository_of) == Some(saved)
+            && broker.volume_mounts.iter().any(|mount| mount.path() == manifest.mount)
+    }))
+}

@@ -1,0 +1,128 @@
+//! Boots the copies of a backup in a scratch namespace.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::archive::{Mount, Unpack};
+use super::counts;
+use super::delays::Holds;
+use super::manifest::Manifest;
+use super::repository::Backup;
+use crate::context::Context;
+use crate::engine::{Condition, LocalChange, Plan, Step};
+use crate::kube::{kubectl, objects};
+use crate::live::state::ClusterState;
+use crate::profile::Release;
+use crate::system::secret::{SecretKind, SecretStore};
+use tasks::{BootCopies, MarkVerified};
+
+pub(crate) mod image;
+pub(crate) mod scratch;
+pub(crate) mod tasks;
+
+/// Plans to delete the namespace that an interrupted run has left, if there is one.
+pub(crate) fn abandon(context: &Context, live: &Release) -> Result<Option<Plan>> {
+    let release = Release { target: scratch::target(&live.target), ..live.clone() };
+    let get = kubectl::get(&live.target, &[format!("namespace/{}", release.target.namespace)]);
+    if kubectl::items(&context.tools.run(&get, &SecretStore::default())?).is_empty() {
+        return Ok(None);
+    }
+
+    let steps = vec![delete_namespace(&release)];
+    Ok(Some(Plan {
+        summary: "delete the copy that `backup verify` has left".to_owned(),
+        lease: None,
+        ..Plan::new("backup verify", &release, &ClusterState::default(), steps)
+    }))
+}
+
+/// The copies pull the image as the release does.
+pub(crate) fn fetch_pull_secrets(
+    context: &Context,
+    live: &Release,
+    backup: &Backup,
+) -> Result<Vec<Value>> {
+    let names: Vec<String> =
+        backup.manifest.pull_secrets.iter().map(|name| format!("secret/{name}")).collect();
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let reply = context.tools.run(&kubectl::get(&live.target, &names), &SecretStore::default())?;
+    let mut secrets = kubectl::items(&reply);
+    secrets.retain(|secret| secret["type"] == "kubernetes.io/dockerconfigjson");
+    for secret in &mut secrets {
+        secret["metadata"] = json!({"name": secret["metadata"]["name"]});
+    }
+    Ok(secrets)
+}
+
+pub(crate) fn steps(
+    release: &Release,
+    backup: &Arc<Backup>,
+    pull_secrets: Vec<Value>,
+    is_familiar: bool,
+) -> Vec<Step> {
+    let target = &release.target;
+    let pods = backup.manifest.pods();
+
+    let mut steps = vec![create_namespace(release, &backup.manifest, pull_secrets, is_familiar)];
+    for (ordinal, pod) in pods.iter().enumerate() {
+        let mount = Mount { pod: pod.clone(), container: target.container.clone() };
+        let unpack = Unpack { backup: Arc::clone(backup), ordinal, mount };
+        steps.push(unpack.step().wait(Condition::Running(pod.clone())).action(unpack));
+    }
+
+    steps.push(
+        Step::changes("boot the copies", "with a new cookie, and without DNS, plugins and ports")
+            .action(BootCopies(Arc::clone(backup)))
+            .done("copies booted; each queue has a leader"),
+    );
+    steps.extend(Holds::new(&backup.manifest).release_step(target));
+    steps.push(counts::compare(backup).action(MarkVerified(Arc::clone(backup))));
+    steps.push(delete_namespace(release));
+    steps
+}
+
+fn create_namespace(
+    release: &Release,
+    manifest: &Manifest,
+    pull_secrets: Vec<Value>,
+    is_familiar: bool,
+) -> Step {
+    let target = &release.target;
+    let Manifest { image, mount, .. } = manifest;
+
+    let mut effects = vec![format!("runs image {image}, with the backup's files in {mount}")];
+    if !pull_secrets.is_empty() {
+        let names: Vec<&str> = pull_secrets.iter().map(objects::name).collect();
+        effects.push(format!("copies the image pull Secrets {}", names.join(", ")));
+    }
+
+    let detail = "with a pod and a volume for each broker; the live cluster is not touched";
+    let mut step = Step::changes(format!("create namespace {}", target.namespace), detail)
+        .effects(effects)
+        .run(scratch::delete(target))
+        .run(scratch::create_namespace(target))
+        .repeat(scratch::create_pods(release, manifest, pull_secrets))
+        .action(LocalChange::Generate(SecretKind::ErlangCookie))
+        .done(format!("namespace {} created", target.namespace));
+
+    if !is_familiar {
+        step.needs_release_name = Some("this runs code that the backup has chosen");
+        step.warnings.push(
+            "the release doesn't use this image and path; go on only if you trust the backup"
+                .into(),
+        );
+    }
+    step
+}
+
+pub(crate) fn delete_namespace(release: &Release) -> Step {
+    let namespace = &release.target.namespace;
+    Step::changes(format!("delete namespace {namespace}"), "")
+        .run(scratch::delete(&release.target))
+        .done(format!("namespace {namespace} deleted"))
+}

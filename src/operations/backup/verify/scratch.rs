@@ -1,0 +1,120 @@
+//! The namespace in which a backup boots. It needs no chart.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::kube::helper_pod::{self, HelperPod};
+use crate::kube::kubectl;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::operations::backup::manifest::{BrokerCopy, Manifest, SCRATCH_FOLDER};
+use crate::operations::backup::volumes::LONGEST_COPY;
+use crate::profile::Release;
+use crate::system::digest;
+use crate::system::process::StdinPart;
+
+/// mqctl deletes no namespace without this label. Its value is the name of the namespace.
+const LABEL: &str = "mqctl/scratch";
+
+/// The name is always the same, so that the next run finds what a killed one has left.
+pub(crate) fn target(live: &Target) -> Target {
+    let digest = digest::sha256_prefix([live.namespace.as_bytes()], 6);
+    Target {
+        namespace: format!("{:.40}-verify-{digest}", live.release),
+        container: helper_pod::CONTAINER.to_owned(),
+        has_operator: false,
+        ..live.clone()
+    }
+}
+
+pub(super) fn delete(target: &Target) -> Op {
+    let selector = format!("--selector={LABEL}={}", target.namespace);
+    let delete = kubectl::call_without_namespace(target, &["delete", "namespaces", &selector]);
+    Op::unchecked(delete).with_timeout(Duration::from_secs(600))
+}
+
+/// Fails if a namespace of this name exists.
+pub(super) fn create_namespace(target: &Target) -> Op {
+    let mut namespace = kubectl::namespace(target);
+    namespace["metadata"]["labels"] = json!({LABEL: target.namespace});
+    let create = kubectl::call(target, &["create", "--filename", "-"]);
+    Op::unchecked(create.with_stdin(vec![StdinPart::Text(namespace.to_string())]))
+}
+
+/// Fails until Kubernetes has given the new namespace its service account.
+pub(super) fn create_pods(release: &Release, manifest: &Manifest, pull_secrets: Vec<Value>) -> Op {
+    let among_copies = json!([{"podSelector": {}}]);
+    let mut objects = pull_secrets;
+    objects.push(json!({
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": {"name": "isolate"},
+        "spec": {
+            "podSelector": {},
+            "policyTypes": ["Ingress", "Egress"],
+            "ingress": [{"from": among_copies}],
+            "egress": [{"to": among_copies}],
+        },
+    }));
+    for copy in &manifest.copies {
+        objects.extend([claim(release, copy), pod(release, manifest, copy)]);
+    }
+
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    // The plan has just created the namespace, so no object in it can have another owner.
+    kubectl::apply(&release.target, &[], vec![StdinPart::hidden("objects", list.to_string())])
+}
+
+fn claim(release: &Release, copy: &BrokerCopy) -> Value {
+    let size = format!("{}Gi", copy.needed_bytes().div_ceil(1 << 30));
+    json!({
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": copy.pod},
+        "spec": {
+            "accessModes": ["ReadWriteOnce"],
+            "storageClassName": release.profile.storage.class,
+            "resources": {"requests": {"storage": size}},
+        },
+    })
+}
+
+fn pod(release: &Release, manifest: &Manifest, copy: &BrokerCopy) -> Value {
+    let mut pod = HelperPod {
+        name: &copy.pod,
+        release: release.name(),
+        claim: &copy.pod,
+        machine: None,
+        volume: &manifest.mount,
+        broker: "",
+        set: &Value::Null,
+        image: &manifest.image,
+        user: manifest.user,
+        script: include_str!("boot.sh").to_owned(),
+        writes: true,
+        seconds: LONGEST_COPY,
+    }
+    .manifest();
+    helper_pod::add_volume(&mut pod, SCRATCH_FOLDER, &json!({"name": "scratch", "emptyDir": {}}));
+
+    // With the cluster's DNS, the old node names would lead to the live brokers.
+    let spec = &mut pod["spec"];
+    spec["dnsPolicy"] = json!("None");
+    spec["dnsConfig"] = json!({"nameservers": ["127.0.0.1"]});
+    spec["imagePullSecrets"] =
+        manifest.pull_secrets.iter().map(|name| json!({"name": name})).collect();
+
+    let variables = [
+        ("HOME", SCRATCH_FOLDER),
+        ("ERL_INETRC", "/tmp/erl_inetrc"),
+        ("RABBITMQ_NODENAME", &copy.node),
+        ("RABBITMQ_USE_LONGNAME", &copy.node.contains('.').to_string()),
+        ("RABBITMQ_MNESIA_DIR", &copy.folder),
+        ("RABBITMQ_FEATURE_FLAGS_FILE", &copy.flags_file),
+    ];
+    let container = &mut spec["containers"][0];
+    container["env"] = json!(variables.map(|(name, value)| json!({"name": name, "value": value})));
+    container["resources"] = manifest.resources();
+    pod
+}

@@ -1,0 +1,123 @@
+//! Boots the copies, and records the result in the repository.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, bail};
+
+use crate::chart::ResourceNames;
+use crate::engine::execution::{Execution, timed_out};
+use crate::engine::report::Finding as _;
+use crate::engine::{Task, wait};
+use crate::kube::objects::pod::Pod;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::kube::{kubectl, objects};
+use crate::operations::backup::counts::Comparison;
+use crate::operations::backup::manifest::Manifest;
+use crate::operations::backup::repository::Backup;
+use crate::rabbitmq::broker;
+use crate::rabbitmq::log::{events, trusted};
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretKind;
+use crate::system::timestamp::Timestamp;
+use crate::text::printable::one_line;
+
+/// Starts the copies in the order of a restore.
+#[derive(Debug)]
+pub(crate) struct BootCopies(pub(super) Arc<Backup>);
+
+impl Task for BootCopies {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        self.0.manifest.pods().iter().map(|pod| start(target, pod, "")).collect()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let manifest = &self.0.manifest;
+        let hosts = hosts(manifest, &fetch_pods(run)?)?;
+
+        let mut started = 0;
+        for size in manifest.start_sequence() {
+            for copy in &manifest.copies[started..size] {
+                run.require(start(&run.plan.target, &copy.pod, &hosts).command())?;
+            }
+            await_leaders(run, manifest, size)?;
+            started = size;
+        }
+        Ok(())
+    }
+}
+
+fn fetch_pods(run: &Execution<'_>) -> Result<Vec<Pod>> {
+    Ok(objects::read_all(&run.require(&kubectl::list_all(&run.plan.target, "pods"))?)?)
+}
+
+/// The `erl_inetrc` that leads each old node name to its copy, and resolves no other name.
+fn hosts(manifest: &Manifest, pods: &[Pod]) -> Result<String> {
+    let mut lines = "{lookup, [file]}.\n".to_owned();
+    for copy in &manifest.copies {
+        let pod = pods.iter().find(|pod| pod.metadata.name == copy.pod);
+        let address = pod.and_then(|pod| pod.status.ip.as_ref()?.parse().ok());
+
+        let numbers = match address.with_context(|| format!("`{}` has no address", copy.pod))? {
+            IpAddr::V4(address) => address.octets().map(|number| number.to_string()).join(","),
+            IpAddr::V6(address) => {
+                lines += "{inet6, true}.\n";
+                address.segments().map(|number| number.to_string()).join(",")
+            }
+        };
+        let host = copy.node.split_once('@').unwrap_or_default().1;
+        lines += &format!("{{host, {{{numbers}}}, [\"{host}\", \"{}\"]}}.\n", copy.pod);
+    }
+    Ok(lines)
+}
+
+/// Writes the files for which `boot.sh` waits.
+fn start(target: &Target, pod: &str, hosts: &str) -> Op {
+    let script = vec![
+        StdinPart::Text(format!(
+            "set -e; cd /tmp; umask 077; printf '{hosts}' >erl_inetrc; printf "
+        )),
+        StdinPart::Secret(SecretKind::ErlangCookie),
+        StdinPart::Text(" >.erlang.cookie; touch start\n".to_owned()),
+    ];
+    Op::in_pod(kubectl::exec_script(target, pod, &target.container, script))
+}
+
+fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Result<()> {
+    let target = &run.plan.target;
+    let mut answer = Ok(String::new());
+
+    wait::poll(run, run.plan.timeout, || {
+        if let Some(ended) = fetch_pods(run)?.iter().find(|pod| pod.status.phase != "Running") {
+            let name = &ended.metadata.name;
+            let log = run.run(&kubectl::call(target, &["logs", name, "--tail=2000"]))?;
+            let reasons = events::reasons(&trusted::trusted(&log.stdout)).join("; ");
+            bail!("the copy of `{name}` does not boot: {:.600}", one_line(&reasons));
+        }
+
+        answer = broker::read(&run.run(manifest.await_leaders(target, size).command())?);
+        Ok(Some(answer.is_ok()))
+    })?;
+    answer.map(drop).map_err(|reason| timed_out(reason).into())
+}
+
+/// Does nothing if the counts have differed.
+#[derive(Debug)]
+pub(crate) struct MarkVerified(pub(super) Arc<Backup>);
+
+impl Task for MarkVerified {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        // The repository may be read-only for this user.
+        if !run.report.finding::<Comparison>().has_losses()
+            && let Err(error) = self.0.mark_verified(Timestamp(run.context.now().as_second()))
+        {
+            run.progress.message(&format!("the result is not recorded: {error:#}"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,102 @@
+//! The helper pods through which a backup reaches the volumes of brokers that are offline.
+
+use serde_json::{Value, json};
+
+use super::archive::Mount;
+use crate::engine::{Condition, Step};
+use crate::kube::helper_pod::{self, HelperPod};
+use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::live::state::ClusterState;
+use crate::operations::brokers::offline::PodFate;
+use crate::profile::Release;
+use crate::system::process::StdinPart;
+
+/// The longest life of a helper pod, in seconds.
+pub(super) const LONGEST_COPY: u32 = 12 * 3600;
+/// Seconds for the replacement of a broker's pod, for estimates.
+pub(super) const RESTART_OF_POD: u64 = 60;
+
+pub(crate) struct Volumes<'a> {
+    pub(crate) release: &'a Release,
+    pub(crate) state: &'a ClusterState,
+    /// The manifest of the StatefulSet.
+    pub(crate) set: &'a Value,
+}
+
+/// Null if the StatefulSet has no such container.
+pub(crate) fn container<'a>(set: &'a Value, name: &str) -> &'a Value {
+    let mut containers =
+        set["spec"]["template"]["spec"]["containers"].as_array().into_iter().flatten();
+    containers.find(|container| container["name"] == name).unwrap_or(&Value::Null)
+}
+
+impl Volumes<'_> {
+    /// Whether Kubernetes would restart a container in which only the Erlang VM runs.
+    pub(super) fn needs_helper_pods(&self) -> bool {
+        let probe = &container(self.set, &self.release.names.container)["livenessProbe"];
+        !probe.is_null() && !probe.to_string().contains("beam.smp")
+    }
+
+    /// Whether a pod would never become ready while one of its virtual hosts is held back.
+    pub(super) fn probes_check_vhosts(&self) -> bool {
+        let broker = container(self.set, &self.release.names.container);
+        let probes = format!("{} {}", broker["startupProbe"], broker["readinessProbe"]);
+        probes.contains("virtual") || probes.contains("aliveness")
+    }
+
+    pub(super) fn pod_fate(&self) -> PodFate {
+        if self.needs_helper_pods() { PodFate::Deleted } else { PodFate::Stays }
+    }
+
+    /// The manifest of a pod that mounts the volume as the broker does, and waits for commands.
+    pub(crate) fn helper_pod(&self, ordinal: usize, writes: bool) -> Value {
+        let Release { target, names, .. } = self.release;
+        let mut pod = HelperPod {
+            name: &names.volume_readers[ordinal],
+            release: &target.release,
+            claim: &names.claims[ordinal],
+            machine: None,
+            volume: &names.volume,
+            broker: &names.container,
+            set: self.set,
+            image: "",
+            user: (!self.state.assigns_users).then_some(names.user),
+            script: format!("sleep {LONGEST_COPY}"),
+            writes,
+            seconds: LONGEST_COPY,
+        }
+        .manifest();
+
+        let mut mounts =
+            container(self.set, &names.container)["volumeMounts"].as_array().into_iter().flatten();
+        let data = mounts.find(|mount| mount["mountPath"] == names.volume.as_str());
+        if let Some(sub_path) = data.and_then(|mount| mount.get("subPath")) {
+            pod["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = sub_path.clone();
+        }
+
+        // Unlike `nodeName`, this lets the scheduler provision a new volume there.
+        let broker = self.state.pods.iter().find(|pod| pod.name == names.pods[ordinal]);
+        if let Some(node) = broker.and_then(|pod| pod.node.as_ref()) {
+            let on_node = json!({"key": "metadata.name", "operator": "In", "values": [node]});
+            pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
+                json!({"nodeSelectorTerms": [{"matchFields": [on_node]}]});
+        }
+        pod
+    }
+
+    pub(super) fn start_helper_pod(&self, step: Step, ordinal: usize, manifest: &Value) -> Step {
+        let manifest = vec![StdinPart::Text(manifest.to_string())];
+        let pod = helper_mount(self.release, ordinal).pod;
+        step.run(helper_pod::delete(&self.release.target, &self.release.names.volume_readers))
+            .run(kubectl::apply(&self.release.target, &[Kind::Pod.named(&pod)], manifest))
+            .wait(Condition::Running(pod))
+    }
+}
+
+pub(crate) fn helper_mount(release: &Release, ordinal: usize) -> Mount {
+    Mount {
+        pod: release.names.volume_readers[ordinal].clone(),
+        container: helper_pod::CONTAINER.to_owned(),
+    }
+}

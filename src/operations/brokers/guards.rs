@@ -1,0 +1,238 @@
+//! The checks that keep the data when pods go away, and make sure that new ones can start.
+
+use std::fmt;
+use std::sync::Arc;
+
+use anyhow::Result;
+use serde_json::json;
+
+use crate::context::Context;
+use crate::diagnosis::lint::{self, LintWarning};
+use crate::engine::{Guard, Impact, Loss, Step};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::objects;
+use crate::kube::objects::pod::Volume;
+use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
+use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::references::{self, Planned};
+use crate::live::refusals::refusal;
+use crate::live::state::VolumeClaim;
+use crate::profile::Release;
+use crate::text::{Text, mqctl};
+
+/// The fields of a StatefulSet's `persistentVolumeClaimRetentionPolicy`.
+pub(super) const WHEN_SCALED: &str = "whenScaled";
+pub(super) const WHEN_DELETED: &str = "whenDeleted";
+
+/// Refuses an operation during which Kubernetes would delete the volumes. `events` are the fields
+/// of the retention policy that the operation triggers.
+pub(super) fn require_retained_volumes(live: &Live, events: &[&str]) -> Result<(), Failure> {
+    let Some(message) =
+        live.stateful_set_spec().and_then(|spec| deletion(live.target(), spec, events))
+    else {
+        return Ok(());
+    };
+
+    let policy: serde_json::Map<_, _> =
+        events.iter().map(|event| ((*event).to_owned(), json!("Retain"))).collect();
+    let patch = json!({"spec": {"persistentVolumeClaimRetentionPolicy": policy}}).to_string();
+
+    let target = live.target();
+    let hint = target.kubectl(&["patch", "statefulset", &target.stateful_set, "--patch", &patch]);
+    Err(refusal(ErrorCode::Retention, &message).hint(hint))
+}
+
+/// Says that Kubernetes deletes the volumes at one of these events, if it does.
+pub(super) fn deletion(target: &Target, spec: &StatefulSetSpec, events: &[&str]) -> Option<String> {
+    let event = events.iter().find(|event| spec.deletes_claims(event))?;
+    Some(format!(
+        "Kubernetes deletes the volumes of `{}` when its brokers stop (`{event}: Delete`)",
+        target.release
+    ))
+}
+
+/// Refuses to delete pods if the brokers would come back without their data. `action` is the
+/// subject of a sentence, such as "a stop".
+pub(super) fn require_lasting_data(live: &Live, action: &str) -> Result<(), Failure> {
+    DataInPods::find(live).map_or(Ok(()), |problem| Err(problem.refusal(live, action)))
+}
+
+/// Like [`require_lasting_data`], for an operation that keeps the pods. It accepts a deleted claim,
+/// because a backup is the way to save its data.
+pub(super) fn require_volumes(live: &Live, action: &str) -> Result<(), Failure> {
+    DataInPods::by_template(live).map_or(Ok(()), |problem| Err(problem.refusal(live, action)))
+}
+
+/// Refuses a pod template with which the brokers would no longer find their data, and would start
+/// empty.
+pub(super) fn require_same_data(live: &Live, next: &StatefulSetSpec) -> Result<(), Failure> {
+    let current = live.manifest().and_then(|set| objects::read::<StatefulSet>(&set).ok());
+    let before = current.and_then(|set| DataLocation::of(live, &set.spec));
+    let (Some(before), Some(after)) = (before, DataLocation::of(live, next)) else { return Ok(()) };
+    if before == after || before == DataLocation::Pod {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the brokers of `{}` would start empty: their data is in {before}, but this change makes \
+         them use {after}",
+        live.target().release
+    );
+    let backup = mqctl!["backup", "create", live.release().profile.name];
+    Err(refusal(ErrorCode::Volumes, &message)
+        .hint("take that change out of the profile")
+        .hint(backup.comment("or move the data with a backup and a restore")))
+}
+
+/// Where a pod template keeps the data folder.
+#[derive(PartialEq, Eq)]
+enum DataLocation {
+    Pod,
+    Volume { name: String, sub_path: String },
+}
+
+impl DataLocation {
+    /// Returns `None` if nothing is mounted at or above the data folder.
+    fn of(live: &Live, set: &StatefulSetSpec) -> Option<Self> {
+        let pod = &set.template.spec;
+        let mounts = pod.container(&live.names().container)?.volume_mounts.iter();
+        let mount = mounts
+            .filter(|mount| mount.contains(&live.names().data_dir))
+            .max_by_key(|mount| mount.path().len())?;
+
+        // A claim template takes precedence over a volume of the same name.
+        let volume = pod.volume(mount).filter(|_| !set.claim_names().contains(&&*mount.name));
+        if volume.is_some_and(Volume::is_temporary) {
+            return Some(Self::Pod);
+        }
+
+        let name = volume.and_then(Volume::claim).unwrap_or(&mount.name).to_owned();
+        Some(Self::Volume { name, sub_path: mount.sub_path.clone().unwrap_or_default() })
+    }
+}
+
+impl fmt::Display for DataLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Pod => f.write_str("a volume that is deleted with its pod"),
+            Self::Volume { name, sub_path } if sub_path.is_empty() => write!(f, "volume `{name}`"),
+            Self::Volume { name, sub_path } => write!(f, "folder `{sub_path}` of volume `{name}`"),
+        }
+    }
+}
+
+/// Makes a step that deletes pods destructive if the brokers would come back without their data.
+/// This is for operations that can't refuse, because they may be the only way out.
+pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
+    let Some(DataInPods { reason, .. }) = DataInPods::find(live) else { return step };
+
+    let effect = format!(
+        "`{}` {reason}, so each pod that is deleted loses its messages, queues and users",
+        live.target().release
+    );
+    if !step.effects.contains(&effect) {
+        step.effects.push(effect);
+    }
+    step.impact = Impact::Destructive;
+    step.loses([Loss::Everything])
+}
+
+/// The reason why the data of a broker doesn't outlive its pod.
+struct DataInPods {
+    code: ErrorCode,
+    /// A predicate for the name of the release.
+    reason: String,
+    fix: Text,
+}
+
+impl DataInPods {
+    fn find(live: &Live) -> Option<Self> {
+        Self::by_template(live).or_else(|| Self::by_deleted_claim(live))
+    }
+
+    fn by_template(live: &Live) -> Option<Self> {
+        if live.pods.is_empty() {
+            return None;
+        }
+
+        forecast(live).into_iter().find_map(|LintWarning { code, fix, .. }| {
+            let reason = match code {
+                ErrorCode::Ephemeral => "keeps its data in its pods",
+                ErrorCode::NodeName => "finds its data by the addresses of its pods",
+                _ => return None,
+            };
+            Some(Self { code, reason: reason.to_owned(), fix })
+        })
+    }
+
+    /// Kubernetes keeps a deleted claim only until the pod that uses it is gone.
+    fn by_deleted_claim(live: &Live) -> Option<Self> {
+        let is_in_use = |claim: &&VolumeClaim| {
+            let mut volumes = live.pods.iter().flat_map(|pod| &pod.object.spec.volumes);
+            volumes.any(|volume| volume.claim() == Some(&claim.metadata.name))
+        };
+        let mut deleted = live.claims.iter().filter(|claim| {
+            claim.metadata.deletion_timestamp.is_some() && !claim.spec.volume_name.is_empty()
+        });
+        let claim = deleted.find(is_in_use)?;
+
+        let name = &claim.metadata.name;
+        Some(Self {
+            code: ErrorCode::Terminating,
+            reason: format!("keeps the deleted claim `{name}` only as long as its pods exist"),
+            fix: mqctl!["doctor", live.release().profile.name]
+                .comment("shows how to save the data"),
+        })
+    }
+
+    fn refusal(self, live: &Live, action: &str) -> Failure {
+        let Self { code, reason, fix } = self;
+        let message = format!("`{}` {reason}, and {action} deletes them", live.target().release);
+        refusal(code, &message).hint(fix)
+    }
+}
+
+/// Refuses to delete pods whose successors couldn't start, because a Secret or another object that
+/// they refer to is gone.
+#[derive(Debug)]
+pub(super) struct ReferenceGuard {
+    release: Release,
+    spec: Option<StatefulSetSpec>,
+    planned: Planned,
+}
+
+impl ReferenceGuard {
+    pub(super) fn new(live: &Live) -> Arc<Self> {
+        Self::with(live, Planned::default())
+    }
+
+    /// For a rotation, which writes mqctl's own Secret before any pod starts.
+    pub(super) fn for_rotation(live: &Live) -> Arc<Self> {
+        Self::with(live, Planned::by_deploy(live.release(), &[], &[]))
+    }
+
+    fn with(live: &Live, planned: Planned) -> Arc<Self> {
+        let spec = live.stateful_set_spec().cloned();
+        Arc::new(Self { release: live.release().clone(), spec, planned })
+    }
+}
+
+impl Guard for ReferenceGuard {
+    fn check(&self, context: &Context) -> Result<Vec<Text>> {
+        let Some(spec) = &self.spec else { return Ok(Vec::new()) };
+
+        let report = references::check(&context.tools, &self.release.target, spec, &self.planned)?;
+        match report.refusal(&self.release) {
+            Some(failure) => Err(failure.into()),
+            None => Ok(Vec::new()),
+        }
+    }
+}
+
+/// The lint warnings for the StatefulSet as it is now.
+pub(super) fn forecast(live: &Live) -> Vec<LintWarning> {
+    let manifest = Vec::from_iter(live.manifest());
+    lint::beside(lint::of_profile(live.release(), &manifest), live, live.release())
+}

@@ -1,0 +1,216 @@
+//! Makes sure that no queue loses its majority when a broker stops: once before the plan is shown,
+//! and again right before each stop.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::engine::execution::{Execution, timed_out};
+use crate::engine::{Guard, Step, Task, wait};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::queues::fetch_queues;
+use crate::live::refusals::{refusal, unread_queues};
+use crate::live::state::BrokerSet;
+use crate::profile::Release;
+use crate::rabbitmq::queues::{self, ClusterQueues, QueueType};
+use crate::rabbitmq::{membership, pod_of};
+use crate::system::units::{count, named};
+use crate::text::{Text, mqctl, text};
+
+/// The time limit for members that catch up.
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// What to do about queues that have too few members to ever do without a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SmallQueues {
+    Refuse,
+    /// They are unavailable until the broker is back.
+    Pause,
+}
+
+/// Refuses to stop these brokers one at a time unless the cluster is whole.
+#[derive(Debug)]
+pub(super) struct MajorityGuard {
+    release: Release,
+    pods: Vec<String>,
+    small_queues: SmallQueues,
+    ready_pod: Option<String>,
+    are_all_ready: bool,
+    /// The plan itself waits for brokers that aren't ready yet, so only the check before each stop
+    /// can judge the queues.
+    may_be_booting: bool,
+    /// Whether to say which queues the stops interrupt. Some plans describe that themselves.
+    pub(super) warns: bool,
+}
+
+impl MajorityGuard {
+    pub(super) fn new(
+        live: &Live,
+        pods: &[&str],
+        small_queues: SmallQueues,
+        may_be_booting: bool,
+    ) -> Self {
+        let is_ready = |pod: &String| live.ready().any(|ready| ready == pod);
+
+        Self {
+            release: live.release().clone(),
+            pods: pods.iter().map(|&pod| pod.to_owned()).collect(),
+            small_queues,
+            ready_pod: live.ready().next().map(str::to_owned),
+            are_all_ready: live.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
+                && live.names().pods.iter().all(is_ready),
+            may_be_booting,
+            warns: false,
+        }
+    }
+
+    fn require_majorities(&self, cluster: &ClusterQueues) -> Result<(), Failure> {
+        let profile = &self.release.profile;
+        let name = &profile.name;
+        let is_whole = self.are_all_ready
+            && cluster.running.len() == profile.replicas as usize
+            && cluster.running == cluster.brokers;
+
+        let obstacle = self.pods.iter().find_map(|pod| obstacle(cluster, pod, self.small_queues));
+        let message = match obstacle {
+            Some(obstacle) => obstacle,
+            None if is_whole => return Ok(()),
+            None => "the brokers are not all ready in one cluster".to_owned(),
+        };
+        let failure = refusal(ErrorCode::NotWhole, &message);
+
+        let lacks_members =
+            cluster.queues.iter().any(|queue| queue.online.len() != queue.members.len());
+        if !is_whole || lacks_members {
+            return Err(failure.hint(mqctl!["doctor", name]));
+        }
+
+        // Nothing is broken: a queue has too few members.
+        let scale = mqctl!["scale", name, profile.replicas]
+            .comment("gives each queue a member on each broker");
+        let stop_and_start = text![mqctl!["stop", name], " && ", mqctl!["start", name]]
+            .comment("restarts all brokers, with downtime");
+        Err(failure.hint(scale).hint(stop_and_start))
+    }
+}
+
+impl Guard for MajorityGuard {
+    fn check(&self, context: &Context) -> Result<Vec<Text>> {
+        if self.may_be_booting && !self.are_all_ready {
+            return Ok(Vec::new());
+        }
+
+        let cluster = fetch_queues(context, &self.release, self.ready_pod.as_deref())?
+            .map_err(|reason| unread_queues(&self.release.profile, &reason))?;
+        self.require_majorities(&cluster)?;
+        Ok(if self.warns { interruptions(&cluster) } else { Vec::new() })
+    }
+}
+
+/// What clients notice of a rolling restart.
+fn interruptions(cluster: &ClusterQueues) -> Vec<Text> {
+    let mut warnings = Vec::new();
+    if cluster.brokers.len() < 3 {
+        warnings.push(Text::from(
+            "with fewer than 3 brokers, quorum queues and streams are unavailable during a \
+             restart",
+        ));
+    }
+
+    let classic = cluster.queues.iter().filter(|queue| queue.kind == QueueType::Classic);
+    let classic: Vec<String> = classic.map(|queue| format!("`{queue}`")).collect();
+    if !classic.is_empty() {
+        warnings.push(text![
+            "classic queues are unavailable while their broker restarts, \
+             and lose transient messages: ",
+            named(&classic),
+        ]);
+    }
+
+    warnings.extend(cluster.stream_warning());
+    warnings
+}
+
+/// Adds the waits until a cluster of `size` brokers can do without the one in this pod.
+pub(super) fn wait_until_spare(
+    mut step: Step,
+    guard: &Arc<MajorityGuard>,
+    pod: &str,
+    size: u32,
+) -> Step {
+    step.guards.push(guard.clone());
+
+    // The first wait covers the metadata store and the stream coordinator, which are not queues.
+    step.repeat(membership::await_dispensable(&guard.release.target, pod, size))
+        .action(WaitForMajorities { pod: pod.to_owned(), small_queues: guard.small_queues })
+}
+
+/// Waits until all brokers run, and every queue has a majority without the broker in this pod.
+/// Members of a broker that has just restarted need a moment.
+///
+/// It fails if a queue still needs the broker at the time limit, or if the queues are unknown.
+#[derive(Debug)]
+struct WaitForMajorities {
+    pod: String,
+    small_queues: SmallQueues,
+}
+
+impl Task for WaitForMajorities {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let pod = &self.pod;
+        let list_queues = queues::list(&run.plan.target, pod);
+
+        let mut last_obstacle = None;
+        wait::poll(run, LIMIT.min(run.plan.timeout), || {
+            last_obstacle = match queues::read(&run.run(&list_queues)?) {
+                Ok(cluster) => obstacle(&cluster, pod, self.small_queues),
+                Err(reason) => Some(format!("`{pod}` did not report the queues: {reason}")),
+            };
+            Ok(Some(last_obstacle.is_none()))
+        })?;
+
+        match last_obstacle {
+            Some(message) => Err(timed_out(message).into()),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Why the broker in this pod must not stop now. `None` if it may.
+fn obstacle(cluster: &ClusterQueues, pod: &str, small_queues: SmallQueues) -> Option<String> {
+    // A queue that needs the broker although all its members run will always need it.
+    let dependent: Vec<String> = cluster
+        .queues
+        .iter()
+        .filter(|queue| {
+            small_queues == SmallQueues::Refuse || queue.online.len() < queue.members.len()
+        })
+        .filter(|queue| {
+            queue.kind != QueueType::Classic
+                && queue.members.iter().any(|broker| pod_of(broker) == pod)
+                && !queue.has_majority_without(pod)
+        })
+        .map(|queue| format!("`{queue}`"))
+        .collect();
+    if !dependent.is_empty() {
+        return Some(format!(
+            "{} would have no majority without `{pod}`: {}",
+            count(dependent.len(), "queue"),
+            named(&dependent)
+        ));
+    }
+
+    let missing = cluster.brokers.iter().find(|broker| !cluster.running.contains(broker))?;
+    Some(format!("`{}` does not run, and a restart needs all brokers", pod_of(missing)))
+}

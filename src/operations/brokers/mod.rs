@@ -1,0 +1,25 @@
+//! What commands do to brokers. Each operation is implemented once and contains its own guards, so
+//! a command can't forget them. The kubectl calls that scale or delete brokers are private to this
+//! module, and every operation needs a [`Live`](crate::release::live::Live) release, so it never
+//! takes the number of brokers from a profile.
+//!
+//! | hazard | guard |
+//! |---|---|
+//! | Kubernetes would delete volumes | `guards::require_retained_volumes` |
+//! | a new pod would start without the data | `guards::require_lasting_data`, or the step becomes destructive |
+//! | a new pod refers to a missing object | `guards::ReferenceGuard` |
+//! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
+//! | Argo CD, Flux or the operator would undo the steps | the engine suspends them, based on each call's [`Effect`](crate::kube::op::Effect) |
+//! | the release is protected | the engine asks for its name at a terminal before any destructive step |
+
+pub(crate) mod guards;
+mod kubectl;
+pub(crate) mod login;
+mod majorities;
+pub(crate) mod offline;
+pub(crate) mod removal;
+pub(crate) mod roll;
+pub(crate) mod shutdown;
+pub(crate) mod start;
+pub(crate) mod statefulset;
+pub(crate) mod volumes;

@@ -1,0 +1,137 @@
+//! Takes brokers offline for a while, so that their volumes can be read or replaced.
+//!
+//! RabbitMQ stops within its pod, as with `rabbitmqctl stop_app`. If the pod must go too, the
+//! StatefulSet is absent for that time. That holds back any pod of any chart while the others keep
+//! running.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::guards::{self, ReferenceGuard};
+use super::kubectl::{self, Grace};
+use super::majorities::{self, MajorityGuard, SmallQueues};
+use super::statefulset;
+use crate::engine::{Action, Condition, Step};
+use crate::error::Failure;
+use crate::kube::helper_pod;
+use crate::live::Live;
+use crate::live::refusals::require_running_set;
+use crate::rabbitmq::broker::Function;
+
+/// What happens to the pod of a broker that is offline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PodFate {
+    Stays,
+    /// The volume is free for a helper pod meanwhile.
+    Deleted,
+}
+
+/// A release whose brokers may be taken offline.
+pub(crate) struct Offline<'a> {
+    live: &'a Live,
+    manifest: &'a Value,
+    fate: PodFate,
+    guard: Arc<MajorityGuard>,
+    references: Arc<ReferenceGuard>,
+}
+
+impl<'a> Offline<'a> {
+    /// `action` is the subject of a sentence, such as "a backup".
+    ///
+    /// # Errors
+    /// The release doesn't run, or its data is not on volumes: exit 78.
+    pub(crate) fn new(live: &'a Live, fate: PodFate, action: &str) -> Result<Self, Failure> {
+        let manifest = &require_running_set(live.release(), live)?.manifest;
+        match fate {
+            PodFate::Stays => guards::require_volumes(live, action)?,
+            PodFate::Deleted => guards::require_lasting_data(live, action)?,
+        }
+
+        let pods: Vec<&str> = live.names().pods.iter().map(String::as_str).collect();
+        let guard = Arc::new(MajorityGuard::new(live, &pods, SmallQueues::Pause, false));
+        Ok(Self { live, manifest, fate, guard, references: ReferenceGuard::new(live) })
+    }
+
+    /// Adds the actions that take one broker offline as soon as no queue needs it. `last_look` runs
+    /// right before it stops.
+    pub(crate) fn take_one(&self, step: Step, pod: &str, last_look: Option<Action>) -> Step {
+        let mut step = majorities::wait_until_spare(step, &self.guard, pod, self.live.size());
+        step.actions.extend(last_look);
+        self.stop(step, &[pod.to_owned()])
+    }
+
+    /// Adds the actions that take all brokers offline. `last_actions` run when the clients are gone.
+    pub(crate) fn take_all(&self, mut step: Step, last_actions: Vec<Action>) -> Step {
+        let pods = &self.live.names().pods;
+        for pod in pods {
+            step =
+                step.run(Function::DisconnectClients.without_input().op(self.live.target(), pod));
+        }
+        step.actions.extend(last_actions);
+        self.stop(step, pods)
+    }
+
+    /// The first pod stops last, so that it has the newest metadata.
+    fn stop(&self, mut step: Step, pods: &[String]) -> Step {
+        let target = self.live.target();
+        if self.fate == PodFate::Deleted {
+            step.guards.push(self.references.clone());
+            step = statefulset::save_and_remove(self.live, step, self.manifest);
+        }
+
+        for pod in pods.iter().rev() {
+            let call = Function::StopBroker.without_input().within(Duration::from_secs(600));
+            step = step.run(call.op(target, pod).stopping(&[pod]));
+
+            // The broker has stopped already, so its preStop hook has nothing to wait for.
+            if self.fate == PodFate::Deleted {
+                step = step.run(kubectl::delete_pods(target, &[pod], Grace::Short));
+            }
+        }
+        step
+    }
+
+    /// Adds the actions that bring these brokers back, and waits until they are ready.
+    pub(crate) fn bring_back(&self, step: Step, pods: &[String]) -> Step {
+        match self.fate {
+            PodFate::Stays => start_in_pods(self.live, step, pods),
+            PodFate::Deleted => {
+                recreate_pods(self.live, step, self.manifest).wait(Condition::Ready(pods.to_vec()))
+            }
+        }
+    }
+}
+
+/// Adds the actions that bring all brokers back after an interruption, however far it had come.
+pub(crate) fn bring_all_back(live: &Live, mut step: Step, fate: PodFate) -> Step {
+    if fate == PodFate::Deleted
+        && let Some(manifest) = live.manifest()
+    {
+        step = recreate_pods(live, step, &manifest);
+    }
+    start_in_pods(live, step, &live.names().pods)
+}
+
+fn recreate_pods(live: &Live, step: Step, manifest: &Value) -> Step {
+    // A helper pod may still have the volume mounted.
+    let helpers = helper_pod::delete(live.target(), &live.names().volume_readers);
+    statefulset::restore(live, step.run(helpers), manifest)
+}
+
+/// Starts those of the brokers that are stopped within their pods, and waits for all of them.
+fn start_in_pods(live: &Live, mut step: Step, pods: &[String]) -> Step {
+    let start = |pod, seconds: u32| {
+        Function::StartBroker.with(json!({"seconds": seconds})).op(live.target(), pod)
+    };
+
+    // Each may need the others to boot.
+    for pod in pods.iter().skip(1) {
+        step = step.try_run(start(pod, 0));
+    }
+    for pod in pods {
+        step = step.repeat(start(pod, 20));
+    }
+    step.wait(Condition::Ready(pods.to_vec()))
+}

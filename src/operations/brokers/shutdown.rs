@@ -1,0 +1,263 @@
+//! Stops brokers by scaling the StatefulSet down, the highest ordinal first. Pod 0 stops last, so
+//! it has the newest metadata, and on Mnesia it can boot without the others.
+
+use std::cmp::Reverse;
+
+use super::guards::{self, ReferenceGuard, WHEN_DELETED, WHEN_SCALED};
+use super::kubectl::{self, Grace};
+use crate::engine::{Condition, Step};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::kubectl::{announce_full_stop, exec};
+use crate::kube::objects::pod::PodSpec;
+use crate::kube::objects::stateful_set::StatefulSetSpec;
+use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::journal::Stop;
+use crate::live::refusals::refusal;
+use crate::live::state::{BrokerPod, BrokerSet};
+use crate::profile::Release;
+use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
+use crate::system::timestamp::Timestamp;
+use crate::text::{Text, mqctl, text};
+
+/// Why all brokers stop. That decides what must survive.
+pub(crate) enum Shutdown {
+    /// `mqctl stop`. The user and the time are recorded in the journal.
+    Stop { user: String, now: Timestamp },
+    /// The same plan starts the brokers again with another Erlang cookie.
+    NewCookie,
+    /// The StatefulSet is deleted too, and Helm then creates it with a change that running brokers
+    /// can't take.
+    Redeploy,
+    /// Helm then uninstalls the release, and the volumes stay.
+    Uninstall,
+    /// Helm then uninstalls the release, and the plan deletes the volumes.
+    Purge,
+}
+
+/// Plans to stop all brokers, or those that an interrupted shutdown has left.
+///
+/// # Errors
+/// The data would not survive: exit 78.
+pub(crate) fn shut_down(live: &Live, reason: &Shutdown) -> Result<Vec<Step>, Failure> {
+    let running = live.stateful_set.as_ref().filter(|set| set.replicas > 0);
+    match reason {
+        Shutdown::Stop { .. } | Shutdown::NewCookie if running.is_none() => {}
+        Shutdown::Stop { .. } => require_data_survives(live, "a stop")?,
+        Shutdown::NewCookie => require_data_survives(live, "a new Erlang cookie")?,
+        Shutdown::Redeploy | Shutdown::Uninstall => {
+            guards::require_retained_volumes(live, &[WHEN_SCALED, WHEN_DELETED])?;
+        }
+        Shutdown::Purge => {}
+    }
+
+    let mut steps = match (running, reason) {
+        (Some(set), _) => stop_all(live, set, reason),
+        (None, Shutdown::Uninstall | Shutdown::Purge) => stop_orphans(live),
+        (None, _) => Vec::from_iter(wait_for_last_pods(live)),
+    };
+
+    if let Some(first) = steps.first_mut() {
+        first.warnings = warnings(live, reason);
+        if matches!(reason, Shutdown::NewCookie) {
+            first.guards.push(ReferenceGuard::for_rotation(live));
+        }
+    }
+    if matches!(reason, Shutdown::Redeploy) {
+        steps.insert(0, check_permission(live.target()));
+        steps.push(delete_empty_set(live));
+    }
+    Ok(steps)
+}
+
+fn require_data_survives(live: &Live, action: &str) -> Result<(), Failure> {
+    guards::require_retained_volumes(live, &[WHEN_SCALED])?;
+    guards::require_lasting_data(live, action)
+}
+
+/// Plans to stop the broker with the highest ordinal for good, after it has left the cluster.
+///
+/// # Errors
+/// Kubernetes would delete its volume: exit 78.
+pub(crate) fn stop_removed(live: &Live, ordinal: u32) -> Result<Step, Failure> {
+    guards::require_retained_volumes(live, &[WHEN_SCALED])?;
+    Ok(Step { detail: "keeps its volume".to_owned(), ..stop_one(live, ordinal) })
+}
+
+/// Adds the removal of the pods that an earlier step of the plan has just created, so that their
+/// empty volumes can be filled. `spec` is that of their StatefulSet.
+///
+/// # Errors
+/// Kubernetes would delete the new volumes with their pods: exit 78.
+pub(crate) fn stop_new_brokers(
+    release: &Release,
+    spec: &StatefulSetSpec,
+    step: Step,
+) -> Result<Step, Failure> {
+    let Release { target, names, .. } = release;
+    if let Some(message) = guards::deletion(target, spec, &[WHEN_SCALED]) {
+        let hint = "set `whenScaled` to `Retain` under `values` in the profile";
+        return Err(refusal(ErrorCode::Retention, &message).hint(hint));
+    }
+
+    Ok(step.run(kubectl::scale(target, 0)).run(kubectl::delete_pods(
+        target,
+        &names.pods,
+        Grace::Short,
+    )))
+}
+
+fn stop_all(live: &Live, set: &BrokerSet, reason: &Shutdown) -> Vec<Step> {
+    let target = live.target();
+    let size = live.size();
+
+    // Scaling down erases the number of brokers, so it has to be recorded first.
+    let mut steps = Vec::new();
+    let mut announcement = announce();
+    match reason {
+        Shutdown::Stop { user, now } if live.journal.stop.is_none() => {
+            steps.push(record_stop(target, Stop::new(size, set.generation, *now, user)));
+        }
+        Shutdown::Stop { .. } | Shutdown::Purge => {}
+        Shutdown::NewCookie | Shutdown::Redeploy | Shutdown::Uninstall => {
+            announcement = announcement
+                .record(target, move |journal| journal.size_before_shutdown = Some(size));
+        }
+    }
+    steps.push(announcement.try_run(announce_full_stop(target)));
+
+    for ordinal in (0..set.replicas).rev() {
+        steps.push(guards::announce_lost_data(live, stop_one(live, ordinal)));
+    }
+    steps
+}
+
+fn record_stop(target: &Target, stop: Stop) -> Step {
+    Step::changes("record the stop", "user, time and number of brokers, in the journal")
+        .record(target, move |journal| journal.stop = Some(stop.clone()))
+        .done("stop recorded in the journal")
+}
+
+fn announce() -> Step {
+    Step::changes("announce the shutdown", "so that no broker waits for a quorum")
+        .done("shutdown announced")
+}
+
+fn stop_one(live: &Live, ordinal: u32) -> Step {
+    let target = live.target();
+    let pod = format!("{}-{ordinal}", target.stateful_set);
+    let detail = if ordinal == 0 { "last, so that it has the newest metadata" } else { "" };
+    let mut step =
+        Step::changes(format!("stop {pod}"), detail).run(kubectl::scale(target, ordinal));
+
+    // The container ends with its broker, and the hook with the container. The pod must be
+    // terminating by then: otherwise the kubelet would restart the container.
+    if live.pod_spec().is_some_and(|spec| waits_for_quorum(target, spec)) {
+        step = step.run(kubectl::begin_deletion(target, &[&pod], Grace::Full)).try_run(exec(
+            target,
+            &pod,
+            &["rabbitmqctl", "stop"],
+        ));
+    }
+
+    step.done(format!("{pod} stopped")).wait(Condition::Deleted(vec![pod]))
+}
+
+/// Stops pods whose StatefulSet is gone. Helm would leave them running.
+fn stop_orphans(live: &Live) -> Vec<Step> {
+    if live.stateful_set.is_some() || live.pods.is_empty() || !live.release.is_present() {
+        return Vec::new();
+    }
+
+    let target = live.target();
+    let mut pods: Vec<&BrokerPod> = live.pods.iter().collect();
+    pods.sort_by_key(|pod| Reverse(pod.ordinal()));
+
+    let mut steps = vec![announce().try_run(announce_full_stop(target))];
+    for BrokerPod { name, object, .. } in pods {
+        let mut step = Step::changes(format!("stop {name}"), "its StatefulSet is gone")
+            .run(kubectl::begin_deletion(target, &[name], Grace::Full));
+        if waits_for_quorum(target, &object.spec) {
+            step = step.try_run(exec(target, name, &["rabbitmqctl", "stop"]));
+        }
+
+        let step = step.wait(Condition::Deleted(vec![name.clone()]));
+        steps.push(guards::announce_lost_data(live, step).done(format!("{name} stopped")));
+    }
+    steps
+}
+
+/// Waits for pods that are still stopping after an interrupted shutdown.
+fn wait_for_last_pods(live: &Live) -> Option<Step> {
+    if live.stateful_set.is_none() || live.pods.is_empty() {
+        return None;
+    }
+
+    let pods: Vec<String> = live.pods.iter().map(|pod| pod.name.clone()).collect();
+    let step = Step::reads("the last brokers stop", pods.join(", "))
+        .wait(Condition::Deleted(pods))
+        .done("all brokers stopped");
+    Some(step)
+}
+
+fn check_permission(target: &Target) -> Step {
+    Step::reads("check the permission", "to delete the StatefulSet, before any broker stops")
+        .run(kubectl::dry_run_delete_stateful_set(target))
+        .done("permission checked")
+}
+
+/// Helm 4 refuses to change the replicas that kubectl has set, and scaling up first would start
+/// pods with the old template. So Helm has to create the StatefulSet again.
+fn delete_empty_set(live: &Live) -> Step {
+    Step::changes("delete the StatefulSet", "keeps volumes and Services; Helm creates it again")
+        .wait(Condition::Deleted(live.names().pods.clone()))
+        .run(kubectl::delete_stateful_set(live.target()))
+        .done("StatefulSet deleted")
+}
+
+/// Whether the broker's preStop hook may wait for a quorum. The hooks of external charts wait until
+/// no quorum needs the broker. That never happens if all brokers stop, so each pod would use its
+/// whole grace period. The built-in chart's hook reads the announcement instead.
+fn waits_for_quorum(target: &Target, pod_spec: &PodSpec) -> bool {
+    let hook =
+        pod_spec.container(&target.container).and_then(|broker| broker.lifecycle.pre_stop.as_ref());
+    hook.is_some_and(|hook| !hook.command().contains("/mqctl/scripts/pre-stop.sh"))
+}
+
+/// What may go wrong at the next start.
+fn warnings(live: &Live, reason: &Shutdown) -> Vec<Text> {
+    let mut warnings = Vec::new();
+
+    // On Mnesia the broker that stopped last boots alone. Khepri needs a majority, also after an
+    // ordered stop. This matters if the same StatefulSet starts the brokers again.
+    if matches!(reason, Shutdown::Stop { .. } | Shutdown::NewCookie) {
+        let forecast = guards::forecast(live).into_iter();
+        let deadlocks = forecast.filter(|warning| warning.code == ErrorCode::KhepriLeader);
+        warnings.extend(deadlocks.map(|warning| warning.in_one_line().into()));
+    }
+
+    if !matches!(reason, Shutdown::Purge) {
+        warnings.extend(stop_order_warning(live));
+    }
+    warnings
+}
+
+/// Warns if broker 0 cannot stop last because it is down already. Only Mnesia depends on that
+/// order.
+fn stop_order_warning(live: &Live) -> Option<Text> {
+    let has_peers = live.stateful_set.as_ref()?.replicas > 1;
+    let has_khepri =
+        Series::parse(live.volume_image()?).is_some_and(|series| series > LAST_WITH_MNESIA);
+    let first = live.target().first_pod();
+    if !has_peers || has_khepri || live.ready().any(|pod| pod == first) {
+        return None;
+    }
+
+    let risk = format!(
+        "`{first}` is down and may have old metadata: \
+         the next start may hang, or lose the queues that it does not know"
+    );
+    let recover = mqctl!["recover", live.release().profile.name];
+    Some(text![risk, "; to prevent that, first run: ", recover])
+}

@@ -1,0 +1,73 @@
+//! Recreates the StatefulSet while its pods keep running and its volumes stay. That changes its
+//! immutable fields, and a missing StatefulSet also keeps deleted pods from coming back.
+
+use serde_json::{Value, json};
+
+use super::kubectl::{self, Grace};
+use super::{guards, roll};
+use crate::engine::{Condition, Step};
+use crate::kube::kubectl::reclaim_fields;
+use crate::live::Live;
+use crate::live::journal::{Journal, SavedStatefulSet};
+
+const RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
+
+/// Adds the actions that delete the StatefulSet without its pods. A copy is saved in the journal
+/// first, so that any later run can restore it.
+pub(crate) fn save_and_remove(live: &Live, step: Step, manifest: &Value) -> Step {
+    let saved = SavedStatefulSet::new(manifest);
+    let save = move |journal: &mut Journal| journal.saved_stateful_set = Some(saved.clone());
+    remove(live, step.record(live.target(), save))
+}
+
+/// Like [`save_and_remove`], for a recovery, which records the copy with its progress.
+pub(crate) fn remove(live: &Live, step: Step) -> Step {
+    step.run(kubectl::orphan_pods(live.target()))
+}
+
+/// Undoes [`save_and_remove`], so that the missing pods start.
+pub(crate) fn restore(live: &Live, step: Step, manifest: &Value) -> Step {
+    drop_saved_copy(live, apply(live, step, manifest))
+}
+
+/// Adds the action that deletes the saved copy, once a StatefulSet exists again.
+pub(crate) fn drop_saved_copy(live: &Live, step: Step) -> Step {
+    step.record(live.target(), |journal| journal.saved_stateful_set = None)
+}
+
+/// Adds the actions that replace the StatefulSet during a recovery. The `stuck` pods are deleted in
+/// between, so that they come back from the new one.
+pub(crate) fn recreate(live: &Live, step: Step, stuck: &[String], manifest: &Value) -> Step {
+    let step = roll::delete_stuck_pods(live, remove(live, step), stuck);
+    apply(live, step, manifest)
+}
+
+/// Adds the action that creates or updates the StatefulSet. It uses the field manager `helm`, so
+/// that the next Helm upgrade finds no conflict.
+pub(crate) fn apply(live: &Live, step: Step, manifest: &Value) -> Step {
+    let mut manifest = manifest.clone();
+
+    // To Kubernetes, a StatefulSet that leaves brokers out has been scaled down. Their volumes
+    // must stay until the manifest with all brokers brings the original policy back.
+    let spec = &mut manifest["spec"];
+    let current = live.stateful_set.as_ref();
+    let size = live.size().max(current.map_or(0, |set| set.replicas));
+    let leaves_brokers_out = spec["replicas"].as_u64().is_some_and(|it| it < size.into());
+    let has_policy = spec[RETENTION].is_object()
+        || current.is_some_and(|set| set.spec.deletes_claims(guards::WHEN_SCALED));
+    if leaves_brokers_out && has_policy {
+        spec[RETENTION][guards::WHEN_SCALED] = json!("Retain");
+    }
+
+    step.run(reclaim_fields(live.target(), manifest.to_string()))
+}
+
+/// Adds the deletion of all pods at once, after [`apply`] has left the StatefulSet without
+/// replicas. This is for brokers that can't stop in order because they have no metadata.
+pub(crate) fn clear_pods(live: &Live, step: Step) -> Step {
+    let pods = &live.names().pods;
+    let step = step
+        .run(kubectl::begin_deletion(live.target(), pods, Grace::Short))
+        .wait(Condition::Deleted(pods.clone()));
+    guards::announce_lost_data(live, step)
+}

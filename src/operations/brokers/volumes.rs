@@ -1,0 +1,248 @@
+//! Sets the volume of a stopped broker aside under another claim name, or puts one in its place.
+//!
+//! Kubernetes cannot rename a claim. mqctl reserves the volume for a claim with the new name,
+//! creates that claim, and then deletes the old one. The volume never enters the phase `Released`,
+//! so Kubernetes does not apply its reclaim policy. An interrupted rename can be repeated or
+//! reversed at any point.
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::engine::execution::{Execution, timed_out};
+use crate::engine::{Task, wait};
+use crate::kube::annotations::DATA_SINCE;
+use crate::kube::kubectl;
+use crate::kube::objects::{self, Kind};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::observe::require_readable;
+use crate::live::state::VolumeClaim;
+use crate::system::digest;
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretStore;
+
+/// The label of the claims that have been set aside. They lack the labels of the release, so even a
+/// purge leaves them alone.
+const OLD_VOLUME_OF: &str = "mqctl/old-volume-of";
+/// The labels and annotations that a claim gets when it's put in place, as JSON.
+pub(crate) const FINAL_METADATA: &str = "mqctl/final-metadata";
+
+/// Selects the claims that have been set aside.
+pub(crate) fn old_claims_selector(target: &Target) -> String {
+    format!("{OLD_VOLUME_OF}={}", target.release)
+}
+
+/// Reads the claims that have been set aside.
+pub(crate) fn fetch_old_claims(context: &Context, target: &Target) -> Result<Vec<VolumeClaim>> {
+    let selector = old_claims_selector(target);
+    let args = ["get", "persistentvolumeclaims", "--selector", &selector, "--output", "json"];
+    let reply = context.tools.run(&kubectl::call(target, &args), &SecretStore::default())?;
+    require_readable(&reply)?;
+    Ok(objects::read_all(&reply)?)
+}
+
+/// A dry run that fails unless the user may rename the claims of these `PersistentVolumes`. That
+/// permission is cluster-wide, so the usual check doesn't cover it.
+pub(crate) fn check_permission(target: &Target, volumes: &[&str]) -> Op {
+    let args = [&["patch", "persistentvolume", "--dry-run=server", "--patch={}"], volumes].concat();
+    Op::unchecked(kubectl::call(target, &args))
+}
+
+/// A broker's volume, which may be in place or set aside.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BrokerVolume {
+    /// The name of the claim that the broker's pod mounts.
+    pub(crate) claim: String,
+    /// The name of the `PersistentVolume`. Unlike the claim's UID, it survives a rename.
+    pub(crate) volume: String,
+}
+
+impl BrokerVolume {
+    /// `claim` may be the broker's own, or one that has been set aside.
+    pub(crate) fn new(claim: &VolumeClaim) -> Self {
+        let name = &claim.metadata.name;
+        let volume = claim.spec.volume_name.clone();
+        Self { claim: name.strip_suffix(&suffix(&volume)).unwrap_or(name).to_owned(), volume }
+    }
+
+    /// The name of the claim while the volume is set aside.
+    pub(crate) fn old_claim(&self) -> String {
+        format!("{}{}", self.claim, suffix(&self.volume))
+    }
+}
+
+fn suffix(volume: &str) -> String {
+    format!("-old-{}", digest::sha256_prefix([volume.as_bytes()], 5))
+}
+
+#[derive(Debug)]
+pub(super) struct SetAside(pub(super) BrokerVolume);
+
+impl Task for SetAside {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        rename_ops(target, &self.0.volume, &self.0.claim)
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        set_aside(run, &require_claim(run, &self.0.claim, &self.0.volume)?)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct BringBack(pub(crate) BrokerVolume);
+
+impl Task for BringBack {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        rename_ops(target, &self.0.volume, &self.0.old_claim())
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let old = require_claim(run, &self.0.old_claim(), &self.0.volume)?;
+        put_in_place(run, &old, &self.0.claim)
+    }
+}
+
+/// Takes a volume that was about to be brought back out of the way again. Otherwise Kubernetes would
+/// bind it to the next claim with the broker's name.
+#[derive(Debug)]
+pub(crate) struct KeepAside(pub(crate) BrokerVolume);
+
+impl Task for KeepAside {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![reserve(target, &self.0.volume, "CLAIM", &Value::Null)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let target = &run.plan.target;
+        let Self(kept) = self;
+
+        let volume = fetch(run, "persistentvolume", &kept.volume)?.unwrap_or_default();
+        let holder = &volume["spec"]["claimRef"];
+        if holder["namespace"] != target.namespace.as_str() || holder["name"] != kept.claim.as_str()
+        {
+            return Ok(());
+        }
+
+        let name = kept.old_claim();
+        let claim = require_claim(run, &name, &kept.volume)?;
+        run.require(reserve(target, &kept.volume, &name, &claim["metadata"]["uid"]).command())?;
+        Ok(())
+    }
+}
+
+fn require_claim(run: &Execution<'_>, name: &str, volume: &str) -> Result<Value> {
+    let claim = fetch(run, "persistentvolumeclaim", name)?;
+    let claim = claim.filter(|claim| volume_of(claim) == volume);
+    claim.with_context(|| format!("claim `{name}` no longer has volume `{volume}`"))
+}
+
+/// The value of [`FINAL_METADATA`] for a claim that will take the place of this one.
+pub(crate) fn final_metadata(claim: &VolumeClaim) -> String {
+    // Kubernetes' own annotations describe the present binding.
+    let mut annotations = claim.metadata.annotations.clone();
+    annotations.retain(|key, _| !key.contains("kubernetes.io/"));
+    annotations.insert(DATA_SINCE.to_owned(), claim.data_since().to_owned());
+
+    json!({"labels": claim.metadata.labels, "annotations": annotations}).to_string()
+}
+
+/// Renames a broker's claim. No pod may be using it, unless the claim has been deleted.
+pub(crate) fn set_aside(run: &Execution<'_>, manifest: &Value) -> Result<()> {
+    let claim: VolumeClaim = objects::read(manifest)?;
+    let metadata = json!({
+        "name": BrokerVolume::new(&claim).old_claim(),
+        "labels": {OLD_VOLUME_OF: run.plan.target.release},
+        "annotations": {FINAL_METADATA: final_metadata(&claim)},
+    });
+    rename(run, manifest, &metadata)
+}
+
+/// Gives the name of a broker's claim to a claim that has [`FINAL_METADATA`].
+pub(crate) fn put_in_place(run: &Execution<'_>, claim: &Value, name: &str) -> Result<()> {
+    let saved = objects::annotation(claim, FINAL_METADATA)
+        .with_context(|| format!("claim `{}` is not mqctl's", objects::name(claim)))?;
+
+    // Anyone who may create a claim may have written that annotation.
+    let saved: Value = serde_json::from_str(saved)?;
+    let metadata =
+        json!({"name": name, "labels": saved["labels"], "annotations": saved["annotations"]});
+    rename(run, claim, &metadata)
+}
+
+fn rename(run: &Execution<'_>, former: &Value, metadata: &Value) -> Result<()> {
+    let target = &run.plan.target;
+    let name = metadata["name"].as_str().unwrap_or_default();
+    let volume = volume_of(former);
+
+    // A claim can name any volume in the cluster, even one that it can't bind to.
+    let manifest = fetch(run, "persistentvolume", volume)?.unwrap_or_default();
+    let holder = &manifest["spec"]["claimRef"];
+    ensure!(
+        holder["namespace"] == target.namespace.as_str()
+            && (holder["name"] == objects::name(former) || holder["name"] == name),
+        "claim `{}` names a volume that belongs to another claim",
+        objects::name(former)
+    );
+
+    if let Some(existing) = fetch(run, "persistentvolumeclaim", name)? {
+        // An interrupted rename has left this claim. If that was in the other direction, the claim
+        // has lost its volume, and Kubernetes binds it again only by its UID.
+        ensure!(volume_of(&existing) == volume, "claim `{name}` already has another volume");
+        run.require(reserve(target, volume, name, &existing["metadata"]["uid"]).command())?;
+    } else {
+        let claim = vec![StdinPart::Text(claim(metadata, &former["spec"]).to_string())];
+        run.require(reserve(target, volume, name, &Value::Null).command())?;
+        run.require(kubectl::create(target, Kind::PersistentVolumeClaim, claim).command())?;
+    }
+
+    let is_bound = wait::poll(run, run.plan.timeout, || {
+        let renamed = fetch(run, "persistentvolumeclaim", name)?.unwrap_or_default();
+        Ok(Some(renamed["status"]["phase"] == "Bound" && volume_of(&renamed) == volume))
+    })?;
+    if !is_bound {
+        return Err(timed_out(format!("claim `{name}` was not bound to volume `{volume}`")).into());
+    }
+
+    // A claim that has been deleted already goes away with its pod.
+    if former["metadata"]["deletionTimestamp"].is_null() {
+        run.require(delete(target, objects::name(former)).command())?;
+    }
+    Ok(())
+}
+
+/// The operations that rename the claim `former`.
+pub(crate) fn rename_ops(target: &Target, volume: &str, former: &str) -> Vec<Op> {
+    vec![
+        reserve(target, volume, "CLAIM", &Value::Null),
+        kubectl::create(target, Kind::PersistentVolumeClaim, Vec::new()),
+        delete(target, former),
+    ]
+}
+
+/// Source: Kubernetes documentation, Persistent Volumes, "Reserving a `PersistentVolume`".
+fn reserve(target: &Target, volume: &str, claim: &str, uid: &Value) -> Op {
+    let patch = json!({"spec": {"claimRef": {"name": claim, "uid": uid, "resourceVersion": null}}});
+    let args = ["patch", "persistentvolume", volume, "--type=merge", "--patch-file", "/dev/stdin"];
+    Op::unchecked(kubectl::call(target, &args).with_stdin(vec![StdinPart::Text(patch.to_string())]))
+}
+
+pub(crate) fn claim(metadata: &Value, spec: &Value) -> Value {
+    json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec})
+}
+
+pub(crate) fn delete(target: &Target, claim: &str) -> Op {
+    kubectl::delete(target, &[Kind::PersistentVolumeClaim.named(claim)])
+}
+
+/// Returns `None` if the object doesn't exist.
+pub(crate) fn fetch(run: &Execution<'_>, kind: &str, name: &str) -> Result<Option<Value>> {
+    let reply = run.require(&kubectl::get(&run.plan.target, &[format!("{kind}/{name}")]))?;
+    ensure!(kubectl::is_whole(&reply), "`kubectl get`: the answer is incomplete or damaged");
+    Ok(kubectl::items(&reply).pop())
+}
+
+pub(crate) fn volume_of(claim: &Value) -> &str {
+    claim["spec"]["volumeName"].as_str().unwrap_or_default()
+}

@@ -1,0 +1,227 @@
+//! Stores the secrets that the cluster really uses in the secrets file and in mqctl's Secret. A
+//! lost password is replaced by a new one.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::adoption::{Adoption, ChosenSecret};
+use crate::engine::{LocalChange, Plan, Step, health};
+use crate::error::Failure;
+use crate::kube::kubectl;
+use crate::live::Live;
+use crate::live::credentials::broker_check::Holder;
+use crate::live::state::PodState;
+use crate::operations::credentials::credentials_secret::CredentialsSecret;
+use crate::operations::credentials::retire_secrets::retire;
+use crate::operations::credentials::rotate;
+use crate::operations::credentials::rotate::planner::RotationInput;
+use crate::operations::credentials::rotate::rotation::NewSecretSource;
+use crate::profile::Release;
+use crate::system::secret::SecretKind;
+use crate::system::secrets_file;
+use crate::text::{Text, mqctl, text};
+
+/// The input of the planner.
+pub struct AdoptionInput<'a> {
+    pub release: &'a Release,
+    pub state: &'a Live,
+    pub adoption: &'a Adoption,
+    /// The secrets file.
+    pub file: &'a Path,
+    /// The path for a backup of the secrets file, if the plan replaces secrets in it.
+    pub backup: Option<PathBuf>,
+    /// The time limit for each wait.
+    pub timeout: Duration,
+}
+
+impl AdoptionInput<'_> {
+    fn sets_new_password(&self) -> bool {
+        self.adoption.password == ChosenSecret::New
+    }
+}
+
+/// Plans an adoption, or the rest of an interrupted one.
+///
+/// # Errors
+/// The pods would have to restart for a new password, and would lose their data.
+pub fn adopt(input: &AdoptionInput<'_>) -> Result<Plan, Failure> {
+    let mut steps = Vec::new();
+    steps.extend(retire_superseded(input));
+    steps.extend(write_file(input));
+    if input.sets_new_password() {
+        steps.extend(new_password(input)?);
+    } else if !input.adoption.write_to_secret.is_empty() {
+        steps.push(write_secret(input));
+    }
+
+    let summary = "store the credentials of the cluster in the secrets file and in the Secret";
+    let no_change = "nothing to adopt: secrets file, Secret and brokers have the same credentials";
+    Ok(Plan {
+        summary: summary.to_owned(),
+        warnings: warnings(input, !steps.is_empty()),
+        no_change_message: no_change.into(),
+        next_steps: vec![next_step(input)],
+        timeout: input.timeout,
+        ..Plan::new("credentials adopt", input.release, input.state, steps)
+    })
+}
+
+fn retire_superseded(input: &AdoptionInput<'_>) -> Option<Step> {
+    let mut old = input.adoption.superseded.clone();
+    if input.adoption.new_password_source == NewSecretSource::Resumed {
+        // The interrupted rotation has recorded the old password, and the Secret may contain the
+        // new one already.
+        old.retain(|(kind, _)| *kind != SecretKind::Password);
+    }
+    retire(input.release, input.state, &old)
+}
+
+fn write_file(input: &AdoptionInput<'_>) -> Option<Step> {
+    let kinds = &input.adoption.write_to_file;
+    if kinds.is_empty() {
+        return None;
+    }
+
+    let mut detail = describe_sources(input.adoption, kinds);
+    if let Some(copy) = input.backup.as_ref().and_then(|copy| copy.file_name()) {
+        detail += &format!("; backup: {}", copy.to_string_lossy());
+    }
+    let title = secrets_file::title(input.file, &input.release.profile.path);
+    let mut step = Step::changes(&*title, detail).done(format!("{title} written"));
+
+    let file = input.file.to_owned();
+    if input.adoption.cookie == ChosenSecret::New {
+        step = step.action(LocalChange::Generate(SecretKind::ErlangCookie));
+    }
+    if let Some(copy) = input.backup.clone() {
+        step = step.action(LocalChange::BackUpSecretsFile { file: file.clone(), copy });
+    }
+    Some(step.action(LocalChange::ReplaceSecrets { file, names: kinds.clone() }))
+}
+
+fn write_secret(input: &AdoptionInput<'_>) -> Step {
+    let detail = describe_sources(input.adoption, &input.adoption.write_to_secret);
+    note_boot(input, CredentialsSecret::new(input.release, input.state).write(detail))
+}
+
+fn new_password(input: &AdoptionInput<'_>) -> Result<Vec<Step>, Failure> {
+    let rotation = RotationInput {
+        release: input.state.release(),
+        state: input.state,
+        kind: SecretKind::Password,
+        retires: &[],
+        source: input.adoption.new_password_source,
+        file: Some(input.file.to_owned()),
+        backup: input.backup.clone(),
+        timeout: input.timeout,
+    };
+    if !input.adoption.booted {
+        return Ok(rotate::planner::store_pending_password(&rotation));
+    }
+
+    Ok(rotate::planner::new_password(&rotation)?
+        .into_iter()
+        .map(|step| if step.is(health::STEP) { note_boot(input, step) } else { step })
+        .collect())
+}
+
+/// Adds the action that notes on mqctl's Secret which image has booted on the volumes. A lost
+/// Secret has lost this note too, and a ready pod proves the boot.
+fn note_boot(input: &AdoptionInput<'_>, step: Step) -> Step {
+    let mut ready = input.state.pods.iter().filter(|pod| pod.state == PodState::Ready);
+    match ready.find_map(|pod| pod.tag()) {
+        Some(tag) if input.state.secret_annotations.booted.is_none() => {
+            step.run(kubectl::note_boot(&input.release.target, &input.release.names.secret, tag))
+        }
+        _ => step,
+    }
+}
+
+fn next_step(input: &AdoptionInput<'_>) -> Text {
+    let name = &input.release.profile.name;
+    if input.adoption.booted {
+        return text!["adopted.     ", mqctl!["credentials", "show", name]];
+    }
+
+    let mut next = text![
+        "adopted; no broker has booted yet.     ",
+        mqctl!["install", name],
+        "     starts the brokers"
+    ];
+    if input.sets_new_password() {
+        next.push(" and sets the new password");
+    }
+    next
+}
+
+/// Returns warnings about replaced secrets (with their fingerprints), about manual steps, and about
+/// what could not be proven.
+fn warnings(input: &AdoptionInput<'_>, has_steps: bool) -> Vec<Text> {
+    let adoption = input.adoption;
+    let name = &input.release.profile.name;
+    let mut warnings: Vec<Text> = Vec::new();
+
+    for (kind, fingerprint) in &adoption.superseded {
+        if *adoption.chosen(*kind) != ChosenSecret::New {
+            let fingerprint = fingerprint.long();
+            warnings.push(format!("replaces the {kind} {fingerprint} in the Secret").into());
+        }
+    }
+
+    for (kind, source, fingerprint) in &adoption.external_sources {
+        let fingerprint = fingerprint.long();
+        warnings.push(text![
+            format!(
+                "mqctl cannot write to {source}: store the {kind} {fingerprint} there yourself"
+            ),
+            " (",
+            mqctl!["credentials", "show", name, "--reveal"],
+            ")"
+        ]);
+    }
+
+    if adoption.has_retired_cookie {
+        warnings.push(text![
+            "the brokers still run with a retired Erlang cookie; replace it: ",
+            mqctl!["credentials", "rotate", name, "--cookie"]
+        ]);
+    }
+
+    if has_steps && !adoption.booted {
+        let warning = "no broker has booted yet, so mqctl could not test the adopted credentials";
+        warnings.push(warning.into());
+    }
+
+    if has_steps && input.state.image_tag().is_none() {
+        let warning = format!(
+            "mqctl does not know which RabbitMQ version wrote the volumes: make sure that it was \
+             `image.tag` {}",
+            input.release.profile.image.tag
+        );
+        warnings.push(warning.into());
+    }
+    warnings
+}
+
+/// Says where these secrets come from.
+fn describe_sources(adoption: &Adoption, kinds: &[SecretKind]) -> String {
+    let source_of = |kind: &SecretKind| describe_source(adoption.chosen(*kind));
+
+    if let [cookie, password] = kinds
+        && source_of(cookie) == source_of(password)
+    {
+        return format!("{cookie} and {password} {}", source_of(cookie));
+    }
+    kinds.iter().map(|kind| format!("{kind} {}", source_of(kind))).collect::<Vec<_>>().join(", ")
+}
+
+fn describe_source(secret: &ChosenSecret) -> String {
+    match secret {
+        ChosenSecret::New => "generated".to_owned(),
+        ChosenSecret::Known(Holder::Cluster) => "from the Secret".to_owned(),
+        ChosenSecret::Known(Holder::Local) => "from the profile".to_owned(),
+        ChosenSecret::Known(Holder::Chart(secret)) => format!("from Secret {secret}"),
+        ChosenSecret::Known(Holder::Values) => "from the release's values".to_owned(),
+        ChosenSecret::Known(Holder::Broker(pod)) => format!("from {pod}"),
+    }
+}

@@ -1,0 +1,135 @@
+//! The Secret of one binding as the cluster has it, and whether mqctl may change it.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+
+use super::content::Data;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::annotations::BINDING_OF;
+use crate::kube::objects::{Kind, SecretObject};
+use crate::kube::target::Target;
+use crate::kube::{kubectl, permissions};
+use crate::live::observe::fetch_object;
+use crate::rabbitmq::users::Binding;
+use crate::system::process::CommandRunner;
+use crate::system::secret::{Secret, SecretStore};
+use crate::text::printable::one_line;
+
+pub(crate) struct BindingSecret {
+    pub(super) binding: Binding,
+    /// The target of the release.
+    release: Target,
+    object: Option<SecretObject>,
+}
+
+/// The target for calls in the namespace of the application.
+pub(super) fn target_of(release: &Target, binding: &Binding) -> Target {
+    Target { namespace: binding.namespace.clone(), ..release.clone() }
+}
+
+/// The value of [`BINDING_OF`].
+pub(super) fn owner(release: &Target) -> String {
+    format!("{}/{}", release.namespace, release.release)
+}
+
+impl BindingSecret {
+    pub(super) fn fetch(
+        tools: &CommandRunner,
+        release: &Target,
+        binding: &Binding,
+    ) -> Result<Self> {
+        let name = format!("secret/{}", binding.name);
+        let object = fetch_object(tools, &target_of(release, binding), name)?;
+        Ok(Self { binding: binding.clone(), release: release.clone(), object })
+    }
+
+    /// The Secret, if it exists and belongs to the release.
+    pub(super) fn own(&self) -> Option<&SecretObject> {
+        let owner = owner(&self.release);
+        self.object.as_ref().filter(|secret| secret.metadata.annotation(BINDING_OF) == Some(&owner))
+    }
+
+    pub(crate) fn password(&self) -> Option<Secret> {
+        self.own()?.decode("password")
+    }
+
+    pub(super) fn changed_keys(&self, desired: &Data) -> BTreeSet<&'static str> {
+        let actual = |key: &str| self.own()?.data.get(key);
+        let changed = desired.iter().filter(|(key, value)| actual(key) != value.as_ref());
+        changed.map(|(key, _)| *key).collect()
+    }
+
+    pub(super) fn require_own_or_missing(&self) -> Result<(), Failure> {
+        if self.object.is_none() || self.own().is_some() {
+            return Ok(());
+        }
+
+        // No hint offers to take it over, because that would redirect the other release's clients.
+        if let Some(other) = self.object.as_ref().and_then(|it| it.metadata.annotation(BINDING_OF))
+        {
+            let (binding, other) = (&self.binding, one_line(other));
+            let message = format!("`users`: Secret `{binding}` is a binding of release `{other}`");
+            return Err(Failure::before_changes(ErrorKind::Mismatch, message)
+                .hint("choose another `binding.name`, or remove the binding from that release"));
+        }
+
+        let message =
+            format!("`users`: Secret `{}` exists, and is no binding of this release", self.binding);
+        let mark = format!("{BINDING_OF}={}", owner(&self.release));
+        let hand_over = self.target().kubectl(&[
+            "annotate",
+            "secret",
+            &self.binding.name,
+            "--overwrite",
+            &mark,
+        ]);
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint("choose another `binding.name`")
+            .hint(hand_over.comment("or let mqctl overwrite and delete it")))
+    }
+
+    /// mqctl creates only the namespace of the release. A namespace that the user may not read
+    /// counts as present.
+    pub(super) fn require_namespace(&self, tools: &CommandRunner) -> Result<()> {
+        let namespace = &self.binding.namespace;
+        if *namespace == self.release.namespace {
+            return Ok(());
+        }
+
+        let get = kubectl::get(&self.target(), &[format!("namespace/{namespace}")]);
+        let reply = tools.run(&get, &SecretStore::default())?;
+        if !reply.success() || !kubectl::items(&reply).is_empty() {
+            return Ok(());
+        }
+
+        let message =
+            format!("`users`: the namespace of binding `{}` does not exist", self.binding);
+        Err(Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint(self.target().kubectl(&["create", "namespace", namespace]))
+            .into())
+    }
+
+    pub(super) fn require_permission(
+        &self,
+        tools: &CommandRunner,
+        verb: &'static str,
+    ) -> Result<()> {
+        let review = permissions::access_reviews(&self.target(), &[Kind::Secret.permission(verb)]);
+        if permissions::denied(&tools.run(&review, &SecretStore::default())?).is_empty() {
+            return Ok(());
+        }
+
+        let namespace = &self.binding.namespace;
+        let message = format!("not permitted in namespace `{namespace}`: {verb} secrets");
+        Err(Failure::before_changes(ErrorKind::PermissionDenied, message)
+            .hint(self.target().kubectl(&["auth", "can-i", "--list"]))
+            .code(ErrorCode::Rights)
+            .into())
+    }
+
+    fn target(&self) -> Target {
+        target_of(&self.release, &self.binding)
+    }
+}

@@ -1,0 +1,274 @@
+//! Generates certificates with the template functions of Helm, and tests the login over TLS.
+//! Private keys travel only through pipes. `helm template` creates no release, so no release record
+//! contains them.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+use crate::chart::ResourceNames;
+use crate::engine::execution::Execution;
+use crate::engine::{Task, wait};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::{self, ChartSource};
+use crate::kube::objects::{Kind, SecretObject};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::kube::{kubectl, secret_mounts};
+use crate::live::credentials::tls_secret::TlsSecret;
+use crate::live::observe::fetch_object;
+use crate::profile::Profile;
+use crate::rabbitmq::tls_login::{self, TlsLogin};
+use crate::system::atomic_file::{self, Readers};
+use crate::system::process::{StdinPart, StdinSource};
+use crate::system::secrets_file;
+
+const CHART: [(&str, &str); 2] = [
+    ("Chart.yaml", "apiVersion: v2\nname: certificate\nversion: 1.0.0\n"),
+    ("templates/secret.yaml", include_str!("certificate.tpl")),
+];
+
+/// The time for the kubelet to update the files of a Secret, and for the broker to notice it.
+const RELOAD_LIMIT: Duration = Duration::from_secs(180);
+
+/// Where a generated certificate authority is stored.
+#[derive(Clone, Debug)]
+pub(super) struct Authority {
+    pub(super) secret: String,
+    /// The file with a copy of the Secret. `None` if the profile keeps its other secrets out of
+    /// files too.
+    pub(super) copy: Option<PathBuf>,
+}
+
+impl Authority {
+    pub(super) fn of(profile: &Profile) -> Self {
+        Self {
+            secret: profile.authority_secret(),
+            copy: profile.has_secrets_file().then(|| profile.authority_file()),
+        }
+    }
+
+    /// Returns the `data` of the Secret in the copy, or `None` if no copy exists.
+    fn read_copy(&self) -> Result<Option<Value>> {
+        let Some(path) = &self.copy else { return Ok(None) };
+        let Some(yaml) = secrets_file::read_private(path)? else { return Ok(None) };
+
+        let data = serde_yaml::from_str::<Value>(&yaml).unwrap_or_default()["data"].clone();
+        if data["tls.crt"].is_string() && data["tls.key"].is_string() {
+            return Ok(Some(data));
+        }
+
+        let message =
+            format!("`{}` contains no Secret with `tls.crt` and `tls.key`", path.display());
+        Err(Failure::new(ErrorKind::InvalidProfile, message)
+            .hint("restore the file, or delete it to get a new authority")
+            .into())
+    }
+
+    fn manifest(&self, target: &Target, data: &Value) -> Zeroizing<String> {
+        let secret = json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "type": "kubernetes.io/tls",
+            "metadata": {"name": self.secret, "labels": target.own_labels()},
+            "data": data,
+        });
+        format!("{secret:#}\n").into()
+    }
+}
+
+/// Creates the Secret of a certificate authority, from its copy or with a new authority. Fails if
+/// the Secret exists.
+#[derive(Debug)]
+pub(super) struct CreateAuthority(pub(super) Authority);
+
+impl Task for CreateAuthority {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![kubectl::create(target, Kind::Secret, Vec::new())]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let Self(authority) = self;
+        let target = &run.plan.target;
+
+        let manifest = match authority.read_copy()? {
+            Some(data) => WithPrivateKey(authority.manifest(target, &data)).into_stdin(),
+            None => render_secret(run, &authority.secret, json!({}))?,
+        };
+        run.require(kubectl::create(target, Kind::Secret, manifest).command())?;
+        Ok(())
+    }
+}
+
+/// Signs a new certificate for the brokers, and writes it into its Secret.
+#[derive(Debug)]
+pub(super) struct IssueCertificate {
+    pub(super) secret: String,
+    pub(super) authority: Authority,
+    /// The host names and IP addresses for which the certificate is valid.
+    pub(super) names: Vec<String>,
+}
+
+impl Task for IssueCertificate {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![kubectl::apply(target, &[Kind::Secret.named(&self.secret)], Vec::new())]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let target = &run.plan.target;
+        let data = fetch_secret(run, &self.authority.secret)?.data;
+
+        // The workspace of a job is no backup, and other jobs on the same runner may read it.
+        if let Some(copy) = &self.authority.copy
+            && run.context.variable("CI").is_none()
+        {
+            secrets_file::create_private(copy, &self.authority.manifest(target, &json!(data)))?;
+        }
+
+        let (addresses, hosts): (Vec<&String>, Vec<&String>) =
+            self.names.iter().partition(|name| name.parse::<IpAddr>().is_ok());
+        let values = json!({
+            "authority": {"certificate": data.get("tls.crt"), "key": data.get("tls.key")},
+            "addresses": addresses,
+            "hosts": hosts,
+        });
+        let manifest = render_secret(run, &self.secret, values)?;
+        run.require(
+            kubectl::apply(target, &[Kind::Secret.named(&self.secret)], manifest).command(),
+        )?;
+        Ok(())
+    }
+}
+
+/// Waits until each broker shows the certificate in the Secret and accepts a login.
+#[derive(Debug)]
+pub(super) struct VerifyTlsLogin {
+    pub(super) secret: String,
+    pub(super) pods: Vec<String>,
+    pub(super) username: String,
+}
+
+impl Task for VerifyTlsLogin {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![secret_mounts::refresh(target), secret_mounts::untouch_pods(target)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let target = &run.plan.target;
+
+        // After a failure, the pods may still have the files of the old Secret.
+        let mut login = self.log_in_to_all(run)?;
+        if matches!(login, TlsLogin::Failed(_)) {
+            run.run(secret_mounts::refresh(target).command())?;
+            let waited = wait::poll(run, RELOAD_LIMIT.min(run.plan.timeout), || {
+                login = self.log_in_to_all(run)?;
+                Ok(Some(!matches!(login, TlsLogin::Failed(_))))
+            });
+            run.run(secret_mounts::untouch_pods(target).command())?;
+            waited?;
+        }
+
+        match login {
+            TlsLogin::Accepted(_) => Ok(()),
+            TlsLogin::Untested(setting) => {
+                run.done_message =
+                    Some(format!("no login over TLS was tested, because of `{setting}`"));
+                Ok(())
+            }
+            TlsLogin::Failed(reason) => {
+                let hint =
+                    format!("check that tls.key in Secret {} belongs to tls.crt", self.secret);
+                Err(Failure::new(ErrorKind::Failed, run.secrets.redact(&reason))
+                    .code(ErrorCode::Certificate)
+                    .hint(hint)
+                    .into())
+            }
+        }
+    }
+}
+
+impl VerifyTlsLogin {
+    /// Returns the first result that is not a login with the current certificate, if there is one.
+    fn log_in_to_all(&self, run: &Execution<'_>) -> Result<TlsLogin> {
+        let secret = TlsSecret::from_secret(&fetch_secret(run, &self.secret)?);
+        let expected = secret.chain.first().map(|own| own.fingerprint.clone()).unwrap_or_default();
+
+        let logins: Vec<_> = self
+            .pods
+            .iter()
+            .map(|pod| tls_login::command(&run.plan.target, pod, &self.username))
+            .collect();
+        let replies = run.context.tools.run_all(&logins, run.secrets);
+
+        for (pod, reply) in self.pods.iter().zip(replies) {
+            let reason = match tls_login::parse(&reply?) {
+                TlsLogin::Accepted(shown) if shown == expected => continue,
+                TlsLogin::Accepted(_) => {
+                    format!("the broker does not show the certificate in Secret `{}`", self.secret)
+                }
+                TlsLogin::Failed(reason) => reason,
+                untested @ TlsLogin::Untested(_) => return Ok(untested),
+            };
+            return Ok(TlsLogin::Failed(format!("`{pod}`: {reason}")));
+        }
+        Ok(TlsLogin::Accepted(expected))
+    }
+}
+
+fn fetch_secret(run: &Execution<'_>, name: &str) -> Result<SecretObject> {
+    let secret = fetch_object(&run.context.tools, &run.plan.target, format!("secret/{name}"))?;
+    secret.with_context(|| format!("Secret `{name}` does not exist"))
+}
+
+/// Lets Helm generate a key and a certificate, and returns the manifest of their Secret.
+fn render_secret(run: &Execution<'_>, name: &str, mut values: Value) -> Result<Vec<StdinPart>> {
+    let target = &run.plan.target;
+
+    let folder = run.context.cache()?.join("certificate");
+    for (file, content) in CHART {
+        atomic_file::write(&folder.join(file), content, Readers::OwnerOnly)?;
+    }
+    let chart = ChartSource { reference: folder.display().to_string(), version: None };
+
+    values["metadata"] = json!({"name": name, "labels": target.own_labels()});
+    let mut render =
+        helm::template(target, &chart, WithPrivateKey(values.to_string().into()).into_stdin());
+    // Other files in the cache folder must not add objects.
+    render.args.extend(["--show-only".to_owned(), "templates/secret.yaml".to_owned()]);
+
+    Ok(WithPrivateKey(run.require(&render)?.stdout).into_stdin())
+}
+
+/// Standard input that `-vv` must not print.
+struct WithPrivateKey(Zeroizing<String>);
+
+impl WithPrivateKey {
+    fn into_stdin(self) -> Vec<StdinPart> {
+        vec![StdinPart::Source(Arc::new(self))]
+    }
+}
+
+impl StdinSource for WithPrivateKey {
+    fn read(&self) -> Result<Zeroizing<String>> {
+        Ok(self.0.clone())
+    }
+}
+
+impl fmt::Display for WithPrivateKey {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("certificate and private key")
+    }
+}
+
+impl fmt::Debug for WithPrivateKey {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, formatter)
+    }
+}

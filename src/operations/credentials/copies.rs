@@ -1,0 +1,146 @@
+//! Other Secrets of the namespace that contain the password of the release. Applications may read
+//! it there: in the Secret that the release used before mqctl took it over, or in a copy.
+//!
+//! A rotation finds them by the old password, and notes them on mqctl's Secret. `credentials
+//! verify` reads that note, because it no longer knows the old password.
+
+use anyhow::Result;
+
+use crate::kube::kubectl;
+use crate::kube::objects::{self, SecretObject};
+use crate::live::state::ClusterState;
+use crate::profile::Release;
+use crate::system::process::{CommandRunner, CommandSpec};
+use crate::system::secret::references::reference;
+use crate::system::secret::{KEYS, Secret, SecretKind, SecretStore};
+use crate::text::{Text, text};
+
+/// One key of a Secret that has, or had, the password.
+pub struct PasswordCopy {
+    pub secret: String,
+    pub key: String,
+    pub content: Secret,
+    /// Whether Helm has created the Secret for this release.
+    pub is_from_chart: bool,
+}
+
+impl PasswordCopy {
+    pub(crate) fn id(&self) -> String {
+        format!("{}/{}", self.secret, self.key)
+    }
+
+    pub(crate) fn has(&self, password: &Secret) -> bool {
+        let content = self.content.reveal();
+        content == password.reveal()
+            || (!password.is_short() && content.contains(password.reveal()))
+    }
+
+    /// Returns whether the key contains only a password, and not a URL or a file with it.
+    pub(crate) fn is_plain(&self) -> bool {
+        KEYS.contains(&(self.key.as_str(), SecretKind::Password))
+            || !self.content.reveal().contains([':', '=', '\n'])
+    }
+
+    /// Returns the content with a reference in place of the password. `None` if the password cannot
+    /// be located.
+    pub(crate) fn with_reference(&self, old: Option<&Secret>) -> Option<String> {
+        let password = reference(SecretKind::Password.key());
+        match old.filter(|old| self.has(old)) {
+            Some(old) => Some(self.content.reveal().replace(old.reveal(), &password)),
+            None => self.is_plain().then_some(password),
+        }
+    }
+
+    /// Returns a command that copies the present password to this key, without putting it into an
+    /// argument list.
+    pub(crate) fn update_command(&self, release: &Release) -> Text {
+        let template =
+            format!(r#"go-template={{"data":{{"{}":"{{{{.data.password}}}}"}}}}"#, self.key);
+        let read = ["get", "secret", &release.names.secret, "--output", &template];
+        let write =
+            ["patch", "secret", &self.secret, "--type", "merge", "--patch-file", "/dev/stdin"];
+        text![release.target.kubectl(&read), " | ", release.target.kubectl(&write)]
+    }
+}
+
+/// Fetches the keys that contain this password, and those that an earlier rotation has noted.
+///
+/// # Errors
+/// The cluster is unreachable, or the user may not list Secrets.
+pub(crate) fn find(
+    tools: &CommandRunner,
+    release: &Release,
+    state: &ClusterState,
+    password: Option<&Secret>,
+) -> Result<Vec<PasswordCopy>> {
+    let user = &release.profile.credentials.username;
+    // Inside a longer text the password may be a common word, unless the user is there too.
+    let has_password = |copy: &PasswordCopy| {
+        let content = copy.content.reveal();
+        password.is_some_and(|password| {
+            content == password.reveal() || (copy.has(password) && content.contains(user))
+        })
+    };
+
+    let mut copies = fetch_keys(tools, release, &kubectl::list_secrets(&release.target))?;
+    copies.retain(|copy| {
+        has_password(copy) || state.secret_annotations.password_copies.contains(&copy.id())
+    });
+    Ok(copies)
+}
+
+/// Fetches the noted copies that lack this password.
+///
+/// # Errors
+/// The cluster is unreachable, or the user may not read these Secrets.
+pub(crate) fn outdated(
+    tools: &CommandRunner,
+    release: &Release,
+    state: &ClusterState,
+    password: &Secret,
+) -> Result<Vec<PasswordCopy>> {
+    let ids = &state.secret_annotations.password_copies;
+    let mut names: Vec<String> =
+        ids.iter().filter_map(|id| Some(format!("secret/{}", id.split_once('/')?.0))).collect();
+    names.dedup();
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let mut copies = fetch_keys(tools, release, &kubectl::get(&release.target, &names))?;
+    copies.retain(|copy| ids.contains(&copy.id()) && !copy.has(password));
+    Ok(copies)
+}
+
+/// Fetches all keys of these Secrets, except for the Secrets that mqctl maintains.
+fn fetch_keys(
+    tools: &CommandRunner,
+    release: &Release,
+    get: &CommandSpec,
+) -> Result<Vec<PasswordCopy>> {
+    let reply = tools.run(get, &SecretStore::default())?;
+    if !reply.success() {
+        return Err(kubectl::from_output("kubectl get secrets", &reply).into());
+    }
+
+    let mut keys = Vec::new();
+    for object in objects::read_all::<SecretObject>(&reply)? {
+        let metadata = &object.metadata;
+        let is_mqctl = metadata
+            .labels
+            .get("app.kubernetes.io/managed-by")
+            .is_some_and(|manager| manager == "mqctl");
+        if is_mqctl || metadata.name == release.names.secret {
+            continue;
+        }
+
+        let is_from_chart =
+            metadata.annotations.get("meta.helm.sh/release-name") == Some(&release.target.release);
+        for key in object.data.keys() {
+            let Some(content) = object.decode(key) else { continue };
+            let secret = metadata.name.clone();
+            keys.push(PasswordCopy { secret, key: key.clone(), content, is_from_chart });
+        }
+    }
+    Ok(keys)
+}

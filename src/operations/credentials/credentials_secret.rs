@@ -1,0 +1,107 @@
+//! The manifest of mqctl's own Secret, with placeholders for the secrets. The Secret is not part of
+//! the release, so `helm uninstall` does not delete it.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+use crate::chart::SecretField;
+use crate::engine::{Step, StepId};
+use crate::kube::annotations::{PROFILE, REHEARSAL_OF};
+use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::live::state::{ClusterState, IMAGE_TAG};
+use crate::profile::{Release, record};
+use crate::system::process::StdinPart;
+use crate::system::secret::{KEYS, SecretKind};
+
+pub(crate) const WRITE_STEP: StepId = StepId("write the Secret");
+
+/// The input for the manifest.
+pub(crate) struct CredentialsSecret<'a> {
+    pub(crate) release: &'a Release,
+    /// The tag of the image that the volumes belong to.
+    pub(crate) tag: &'a str,
+    /// The recorded profile, if it stays. Otherwise the Secret records that of `release`.
+    pub(crate) recorded: Option<&'a str>,
+    /// The new secret of an unfinished rotation, which is stored beside the current one.
+    pub(crate) next: Option<SecretKind>,
+    /// Whether pods that start from now on get the new secret.
+    pub(crate) is_next_in_use: bool,
+}
+
+impl<'a> CredentialsSecret<'a> {
+    /// Returns the Secret without a rotation. It keeps the recorded image tag and profile.
+    pub(crate) fn new(release: &'a Release, state: &'a ClusterState) -> Self {
+        let tag = state.image_tag().unwrap_or(&release.profile.image.tag);
+        // A take-over applies no profile. Its record is empty until the first upgrade.
+        let recorded = Some(state.secret_annotations.profile.as_deref().unwrap_or_default());
+        Self { release, tag, recorded, next: None, is_next_in_use: false }
+    }
+
+    pub(crate) fn write(&self, detail: impl Into<String>) -> Step {
+        let title = format!("Secret {}", self.release.names.secret);
+        Step::changes(&title, detail)
+            .id(WRITE_STEP)
+            .run(kubectl::apply(
+                &self.release.target,
+                &[Kind::Secret.named(&self.release.names.secret)],
+                self.manifest(),
+            ))
+            .done(format!("{title} written"))
+    }
+
+    /// The JSON is put together from parts, because the secrets are filled in only when the command
+    /// runs.
+    pub(crate) fn manifest(&self) -> Vec<StdinPart> {
+        let Release { profile, target, names } = self.release;
+
+        let recorded = self.recorded.map_or_else(|| record::encode(profile), str::to_owned);
+        let mut metadata = json!({
+            "name": names.secret,
+            "namespace": target.namespace,
+            "labels": target.own_labels(),
+            "annotations": {IMAGE_TAG: self.tag, PROFILE: recorded},
+        });
+        if let Some(origin) = &profile.rehearsal_of {
+            metadata["annotations"][REHEARSAL_OF] = origin.as_str().into();
+        }
+
+        // The keys without a secret.
+        let user = STANDARD.encode(&profile.credentials.username);
+        let start = manifest_up_to_data(&metadata);
+        let mut parts = vec![StdinPart::Text(format!(r#"{start}"username":"{user}""#))];
+        for (key, field) in profile.secret_keys() {
+            let data = match field {
+                SecretField::Username => user.clone(),
+                SecretField::Text(text) => STANDARD.encode(text),
+                SecretField::Secret(_) => continue,
+            };
+            parts.push(StdinPart::Text(format!(r#","{key}":"{data}""#)));
+        }
+
+        // The keys with a secret: mqctl's own, that of an unfinished rotation, and the chart's.
+        let next = self.next.map(|kind| (kind.secret_key(), kind));
+        let of_chart = profile
+            .secret_keys()
+            .iter()
+            .filter_map(|(key, field)| Some((key.as_str(), field.secret()?)));
+        for (key, kind) in KEYS.into_iter().chain(next).chain(of_chart) {
+            let gets_new_secret = self.is_next_in_use && self.next == Some(kind.next());
+            parts.extend([
+                StdinPart::Text(format!(r#","{key}":""#)),
+                StdinPart::Secret(if gets_new_secret { kind.next() } else { kind }),
+                StdinPart::Text("\"".to_owned()),
+            ]);
+        }
+
+        parts.push(StdinPart::Text("}}".to_owned()));
+        parts
+    }
+}
+
+/// The JSON of a Secret up to the first key of its `data`. Two braces are left open.
+pub(super) fn manifest_up_to_data(metadata: &Value) -> String {
+    let kind = r#""apiVersion":"v1","kind":"Secret","type":"Opaque""#;
+    format!(r#"{{{kind},"metadata":{metadata},"data":{{"#)
+}

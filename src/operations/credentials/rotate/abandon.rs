@@ -1,0 +1,120 @@
+//! Abandons a rotation: returns to the old secret, which mqctl's Secret keeps
+//! until a rotation ends.
+
+use anyhow::Result;
+
+use super::planner::{self, RotationInput};
+use super::rotation::{self, NewSecretSource};
+use super::{dependents, has_running_broker};
+use crate::context::Context;
+use crate::engine::{Plan, Step};
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::live::Live;
+use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials};
+use crate::live::observe::permissions::INSTALL_PERMISSIONS;
+use crate::live::observe::require_permissions_for;
+use crate::operations::brokers::login::log_in;
+use crate::operations::brokers::start::withdraw_announcement;
+use crate::operations::credentials::credentials_secret::CredentialsSecret;
+use crate::operations::credentials::read_to_rotate;
+use crate::profile::Release;
+use crate::system::secret::{Secret, SecretKind, SecretStore};
+use crate::text::{mqctl, text};
+
+pub(crate) fn run(context: &Context, name: Option<&str>, live: &Live) -> Result<ExitCode> {
+    let release = &context.load(name)?;
+    let kind = live.secret_annotations.rotation.unwrap_or(SecretKind::Password);
+
+    let (mut plan, mut secrets) = if live.pods_with_old_password().is_some() {
+        let (mut plan, secrets) =
+            crate::operations::credentials::rotate::prepare(context, release, kind)?;
+        let warning = "the old password is already gone, so this finishes the rotation instead";
+        plan.warnings.push(warning.into());
+        (plan, secrets)
+    } else {
+        prepare(context, release, kind)?
+    };
+
+    plan.command = "abandon";
+    context.run_plan(&plan.abandoning(), &mut secrets)
+}
+
+fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Plan, SecretStore)> {
+    let profile = &release.profile;
+    let mut local = credentials::local(context, profile)?;
+    let mut state = read_to_rotate(context, release, &INSTALL_PERMISSIONS)?;
+    let release = &state.release().clone();
+
+    // The old secret takes the place of the new one, so that the steps of a rotation restore it.
+    let mut cluster = state.secret.take().unwrap_or_default();
+    require_old_secret_in_source(&local, &cluster, kind)?;
+    cluster.use_current_as_next(kind);
+    let has_broker = has_running_broker(release, &state);
+    let source = rotation::prepare(&mut local, cluster, kind, has_broker)?;
+
+    let has_source = matches!(local.origin(kind), CredentialOrigin::Profile(_));
+    let input = RotationInput {
+        release,
+        state: &state,
+        kind,
+        retires: &[],
+        source,
+        file: (!has_source).then(|| local.file.clone()),
+        backup: None,
+        timeout: context.timeout_or(profile.timeouts.boot),
+    };
+
+    let mut plan = plan(&input)?;
+    dependents::add(context, &input, &mut plan, &mut local.secrets)?;
+    require_permissions_for(plan.ops(), &state, &release.target)?;
+    Ok((plan, local.secrets))
+}
+
+/// Refuses if the profile's source has the new secret, because mqctl cannot write to that source.
+fn require_old_secret_in_source(
+    local: &ResolvedCredentials,
+    cluster: &SecretStore,
+    kind: SecretKind,
+) -> Result<(), Failure> {
+    let CredentialOrigin::Profile(source) = local.origin(kind) else { return Ok(()) };
+    let fingerprint = |secrets: &SecretStore| secrets.get(kind).map(Secret::fingerprint);
+    if fingerprint(&local.secrets) == fingerprint(cluster) {
+        return Ok(());
+    }
+
+    let message = format!("the {kind} comes from {source}, which no longer has the old one");
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint("restore it there, then run the same command again"))
+}
+
+fn plan(input: &RotationInput<'_>) -> Result<Plan, Failure> {
+    let RotationInput { release, state, kind, .. } = *input;
+    let Release { profile, target, .. } = release;
+
+    let restore_file =
+        Step { detail: format!("restores the old {kind}"), ..planner::activate(input) };
+    // This comes last: until then, both secrets are kept and the rotation counts as half done.
+    let remove_new =
+        CredentialsSecret::new(release, state).write(format!("removes the new {kind}"));
+
+    let mut steps = Vec::new();
+    if input.source == NewSecretSource::NotYetApplied {
+        steps.extend(planner::before_boot(input));
+    } else if kind == SecretKind::Password {
+        let (change, step) = planner::change_password(target, state, &profile.credentials.username);
+        let restore = step.run(change).done("the brokers have the old password");
+        steps.extend([restore, restore_file, remove_new, log_in(release)]);
+    } else {
+        let start = Step { detail: "with the old cookie".to_owned(), ..planner::start(input)? };
+        steps.extend(withdraw_announcement(state));
+        steps.extend([restore_file, start, remove_new, log_in(release)]);
+    }
+
+    Ok(Plan {
+        summary: format!("abandon the rotation; the old {kind} stays"),
+        next_steps: vec![text!["Abandoned. Next: ", mqctl!["status", profile.name]]],
+        timeout: input.timeout,
+        ..Plan::new("abandon", release, state, steps)
+    })
+}

@@ -1,0 +1,176 @@
+//! Finds out what a rotation must change besides the brokers and mqctl's own copies of the secret.
+
+use std::path::Path;
+
+use anyhow::Result;
+
+use super::dependent_steps::Dependents;
+use super::planner::{RotationInput, probe_login};
+use super::probe_login::PasswordDelivery;
+use super::rotation::NewSecretSource;
+use crate::context::Context;
+use crate::engine::Plan;
+use crate::error::code::ErrorCode;
+use crate::error::{self, ErrorKind, Failure};
+use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
+use crate::kube::op::Op;
+use crate::live::preview::render::chart_values;
+use crate::live::state::ClusterState;
+use crate::live::{Live, preview};
+use crate::operations::credentials::copies;
+use crate::profile::{Profile, Release};
+use crate::system::secret::references::reference;
+use crate::system::secret::{SecretKind, SecretStore};
+use crate::text::{Text, mqctl, text};
+use crate::{chart, helm};
+
+/// Adds the steps and warnings for other Secrets and for the values of the chart.
+///
+/// # Errors
+/// The values refer to the secret, and the rotation cannot give them the new one: exit 78, nothing
+/// changed.
+pub(crate) fn add(
+    context: &Context,
+    input: &RotationInput<'_>,
+    plan: &mut Plan,
+    secrets: &mut SecretStore,
+) -> Result<()> {
+    let RotationInput { release, state, kind, source, .. } = *input;
+    secrets.values.add_missing(&state.secret_values);
+
+    // Without a running broker, the next installation renders the new password.
+    let is_in_values =
+        source != NewSecretSource::NotYetApplied && refers_to(&release.profile, secrets, kind);
+    if is_in_values {
+        require_no_early_restart(release, state, kind)?;
+    }
+    if kind != SecretKind::Password {
+        return Ok(());
+    }
+
+    let upgrade = if is_in_values { Some(checked_upgrade(context, input, secrets)?) } else { None };
+    add_copies(context, release, state, upgrade, plan, secrets)
+}
+
+/// Adds what depends on a password that is lost. mqctl cannot render the release as it is without
+/// that password, so it leaves the Helm upgrade to the user.
+pub(crate) fn add_for_lost_password(
+    context: &Context,
+    release: &Release,
+    state: &Live,
+    plan: &mut Plan,
+    secrets: &mut SecretStore,
+) -> Result<()> {
+    secrets.values.add_missing(&state.secret_values);
+    if refers_to(&release.profile, secrets, SecretKind::Password) {
+        plan.warnings.push(text![
+            "the chart's objects keep the old password, and a broker that starts may restore it; \
+             afterwards run: ",
+            mqctl!["upgrade", release.profile.name]
+        ]);
+    }
+    add_copies(context, release, state, None, plan, secrets)
+}
+
+fn add_copies(
+    context: &Context,
+    release: &Release,
+    state: &Live,
+    upgrade: Option<Op>,
+    plan: &mut Plan,
+    secrets: &mut SecretStore,
+) -> Result<()> {
+    let password = secrets.get(SecretKind::Password);
+    let copies = match copies::find(&context.tools, release, state, password) {
+        Ok(copies) => copies,
+        Err(error) if error::error_code_of(&error) == Some(ErrorCode::Rights) => {
+            let warning = "you may not list Secrets, so other Secrets may keep the old password";
+            plan.warnings.push(warning.into());
+            Vec::new()
+        }
+        Err(error) => return Err(error),
+    };
+
+    Dependents { copies, upgrade }.add_to(plan, state, secrets);
+    Ok(())
+}
+
+/// Returns whether the chart gets this secret in a value, directly or inside a secret value.
+fn refers_to(profile: &Profile, secrets: &SecretStore, kind: SecretKind) -> bool {
+    let reference = reference(kind.key());
+    profile.referred_secrets().iter().any(|name| {
+        name == kind.key()
+            || secrets.values.reveal(name).is_some_and(|value| value.contains(&reference))
+    })
+}
+
+/// Refuses a rotation that restarts pods before Helm has rendered the new secret. They would
+/// restore the old one.
+fn require_no_early_restart(
+    release: &Release,
+    state: &ClusterState,
+    kind: SecretKind,
+) -> Result<(), Failure> {
+    let probes_need_restart = probe_login(release, state)
+        .is_some_and(|login| login.delivery == PasswordDelivery::Variable);
+    if kind == SecretKind::Password && !probes_need_restart {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the values of the profile contain the {kind}, so the restarts of a rotation could \
+         restore the old one"
+    );
+    let hint = format!(
+        "remove `{}` from the values and upgrade; then run the same command again",
+        reference(kind.key())
+    );
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
+}
+
+/// Returns the Helm upgrade, after checking that it changes nothing but the password.
+fn checked_upgrade(
+    context: &Context,
+    input: &RotationInput<'_>,
+    secrets: &SecretStore,
+) -> Result<Op> {
+    let Release { profile, target, .. } = input.release;
+    let source = profile.chart_source(&context.cache()?);
+    if profile.uses_embedded_chart() {
+        chart::extract(profile.embedded, Path::new(&source.reference))?;
+    }
+    let values = profile.values_for_stdin(&chart_values(profile, input.state));
+
+    let render = helm::dry_run(target, &source, values.clone());
+    let (changes, ..) =
+        preview::compare(&context.tools, target, (render, true), Vec::new(), secrets)?;
+
+    // After an interruption the release may have either password, so the places that can hold it
+    // may differ.
+    let is_resumed = input.source == NewSecretSource::Resumed;
+    if changes.objects.iter().any(|object| !is_resumed || !may_be_the_password(object)) {
+        let message = "the values of the profile contain the password, and the upgrade for it \
+                       would apply other changes too";
+        let hint = if is_resumed {
+            Text::from(
+                "undo the changes of the profile since the rotation began, then run the same \
+                 command again",
+            )
+        } else {
+            mqctl!["upgrade", profile.name].comment("then run the same command again")
+        };
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
+    }
+
+    Ok(helm::upgrade_install(target, &source, values, profile.timeouts.install))
+}
+
+/// Returns whether only data, environment variables or the checksums of them differ.
+fn may_be_the_password(change: &ObjectChange) -> bool {
+    let holds_data = ["Secret/", "ConfigMap/"].iter().any(|kind| change.object.starts_with(kind));
+    let only_follows_data = change
+        .fields
+        .iter()
+        .all(|field| field.path.contains("annotations") || field.path.contains(".env"));
+    change.what == ChangeKind::Changed && (holds_data || only_follows_data)
+}

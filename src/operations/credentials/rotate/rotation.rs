@@ -1,0 +1,82 @@
+//! Chooses the new secret for a rotation, and prepares the secrets that the plan needs.
+
+use anyhow::Result;
+
+use crate::error::{ErrorKind, Failure};
+use crate::live::credentials::{CredentialOrigin, ResolvedCredentials};
+use crate::system::secret::{SecretKind, SecretStore};
+
+/// Where the new secret comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NewSecretSource {
+    Generated,
+    /// The profile's source or the secrets file has another secret than the cluster: that is the
+    /// new one.
+    Profile,
+    /// An unfinished rotation left the new secret in mqctl's Secret.
+    Resumed,
+    /// An unfinished rotation left a new password in mqctl's Secret, but no broker runs that could
+    /// set it. The next installation sets it.
+    NotYetApplied,
+}
+
+/// Fills the store with both secrets from the cluster, and with the new secret unless it has to be
+/// generated.
+///
+/// # Errors
+/// The profile's source has no new secret.
+pub(crate) fn prepare(
+    local: &mut ResolvedCredentials,
+    mut cluster: SecretStore,
+    kind: SecretKind,
+    has_running_broker: bool,
+) -> Result<NewSecretSource> {
+    let mut source = find_source(local, &cluster, kind)?;
+    if source == NewSecretSource::Resumed && kind == SecretKind::Password && !has_running_broker {
+        source = NewSecretSource::NotYetApplied;
+    }
+
+    let new = match source {
+        NewSecretSource::Generated => None,
+        NewSecretSource::Profile => local.secrets.remove(kind),
+        NewSecretSource::Resumed | NewSecretSource::NotYetApplied => cluster.remove(kind.next()),
+    };
+    if let Some(secret) = new {
+        local.secrets.insert(kind.next(), secret);
+    }
+    for current in SecretKind::BOTH {
+        if let Some(secret) = cluster.remove(current) {
+            local.secrets.insert(current, secret);
+        }
+    }
+
+    if source == NewSecretSource::NotYetApplied {
+        // No broker has to be asked with the old password any more, so that the new one replaces it
+        // at once.
+        drop(local.secrets.remove(kind));
+    }
+    Ok(source)
+}
+
+fn find_source(
+    local: &ResolvedCredentials,
+    cluster: &SecretStore,
+    kind: SecretKind,
+) -> Result<NewSecretSource> {
+    if cluster.get(kind.next()).is_some() {
+        return Ok(NewSecretSource::Resumed);
+    }
+    if let (Some(ours), Some(theirs)) = (local.secrets.get(kind), cluster.get(kind))
+        && ours.fingerprint() != theirs.fingerprint()
+    {
+        return Ok(NewSecretSource::Profile);
+    }
+
+    let CredentialOrigin::Profile(source) = local.origin(kind) else {
+        return Ok(NewSecretSource::Generated);
+    };
+    let message = format!("the {kind} comes from {source}, which has no new one");
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint("change it there, then run the same command again")
+        .into())
+}

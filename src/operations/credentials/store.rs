@@ -1,0 +1,49 @@
+//! Steps that store secrets, for every plan that may be the first to need them.
+
+use super::credentials_secret::CredentialsSecret;
+use super::rotate;
+use crate::engine::{Action, LocalChange, Step};
+use crate::live::credentials::ResolvedCredentials;
+use crate::live::state::ClusterState;
+use crate::system::secret::SecretKind;
+
+/// Writes new secrets into the secrets file. `generate` lists those that no earlier step has
+/// generated.
+pub(crate) fn write_secrets_file(
+    credentials: &ResolvedCredentials,
+    generate: Vec<SecretKind>,
+) -> Option<Step> {
+    let new = credentials.to_generate();
+    let copied = credentials.missing_in_file();
+    let origin = match (new.as_slice(), copied.as_slice()) {
+        ([], []) => return None,
+        (new, []) if generate.is_empty() => format!("{}: same as in the Secret", list(new)),
+        (new, []) => format!("{}: generated, 32 characters", list(new)),
+        ([], copied) => format!("{}: copied from the Secret in the cluster", list(copied)),
+        (new, copied) => format!("{} generated, {} from the cluster", list(new), list(copied)),
+    };
+
+    let name = credentials.file_name();
+    let write = [new, copied].concat();
+    let step = Step::changes(&name, format!("{origin}, mode 0600"))
+        .action(LocalChange::WriteSecretsFile { file: credentials.file.clone(), generate, write })
+        .done(format!("{name} written"));
+    Some(step)
+}
+
+pub(crate) fn list(kinds: &[SecretKind]) -> String {
+    kinds.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
+}
+
+/// The steps that give the brokers a password that was stored while none of them ran, and then
+/// record that they have it. They come before the wait for ready pods: if the probes log in, no pod
+/// becomes ready without the password.
+pub(crate) fn apply_password(secret: &CredentialsSecret<'_>, state: &ClusterState) -> [Step; 2] {
+    let user = &secret.release.profile.credentials.username;
+    let (op, step) = rotate::planner::change_password(&secret.release.target, state, user);
+
+    [
+        step.action(Action::RepeatWhileBooting(op)),
+        secret.write("records that the brokers have the new password"),
+    ]
+}

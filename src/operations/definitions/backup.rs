@@ -1,0 +1,129 @@
+//! Saves the definitions of a cluster on this computer before a plan changes the cluster. They
+//! contain password hashes, so only the owner can read the file.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, anyhow};
+
+use super::backup_folder::BackupFolder;
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::definitions::DefinitionsDocument;
+use crate::engine::execution::Execution;
+use crate::engine::{Step, StepId, Task};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::rabbitmq;
+use crate::system::atomic_file::{self, Readers};
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::secret::SecretStore;
+
+pub(crate) const STEP: StepId = StepId("save the definitions");
+
+/// Returns the path of a new backup of this release.
+pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
+    Ok(BackupFolder::of(context, target)?.new_file())
+}
+
+/// Fetches all definitions from one broker.
+///
+/// # Errors
+/// The broker does not answer, or its answer is incomplete.
+pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<DefinitionsDocument> {
+    let mut reply =
+        context.tools.run(&rabbitmq::definitions::export(target, pod), &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+
+    // An export can have many megabytes, so it is not copied.
+    let length = exported_json(&reply)?.len();
+    let prefix = reply.stdout.trim_end().len() - length;
+    reply.stdout.drain(..prefix);
+
+    DefinitionsDocument::parse(reply.stdout).map_err(|_| {
+        let message = format!("`{pod}` did not return its definitions");
+        Failure::new(ErrorKind::Unreachable, message).into()
+    })
+}
+
+pub(crate) fn save(file: &Path, definitions: &str) -> Result<()> {
+    atomic_file::write(file, definitions, Readers::OwnerOnly)
+}
+
+/// Exports the definitions into a file that only the user can read.
+#[derive(Debug)]
+pub(crate) struct SaveDefinitions {
+    export: CommandSpec,
+    file: PathBuf,
+}
+
+impl SaveDefinitions {
+    pub(crate) fn new(target: &Target, pod: &str, file: PathBuf) -> Self {
+        Self { export: rabbitmq::definitions::export(target, pod), file }
+    }
+}
+
+impl Task for SaveDefinitions {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![Op::in_pod(self.export.clone())]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        save_answer(&self.file, &run.run(&self.export)?)
+    }
+
+    fn backup_file(&self) -> Option<&Path> {
+        Some(&self.file)
+    }
+}
+
+/// Writes the broker's answer to an export to the file, completely or not at all.
+///
+/// # Errors
+/// The export has failed, or the file cannot be written.
+fn save_answer(file: &Path, reply: &CommandOutput) -> Result<()> {
+    let json = exported_json(reply)?;
+    serde_json::from_str::<serde::de::IgnoredAny>(json)
+        .map_err(|_| anyhow!("the broker did not return its definitions"))?;
+    save(file, &format!("{json}\n"))
+}
+
+fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
+    if !reply.success() {
+        return Err(rabbitmq::definitions::export_failure(reply));
+    }
+    Ok(rabbitmq::broker::answer(reply).unwrap_or_default())
+}
+
+/// Saves the definitions (users, queues, policies) as JSON on this computer. They are enough to
+/// rebuild the cluster, but without its messages.
+pub(crate) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
+    let detail = format!("to {}; messages are not included", file.display());
+
+    Step::reads("save the definitions", detail)
+        .id(STEP)
+        .done(format!("definitions saved to {}", file.display()))
+        .action(SaveDefinitions::new(target, pod, file))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+    use crate::kube::kubectl::tests::reply;
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "the test looks at the file that was written")]
+    fn saves_only_definitions_and_only_for_the_owner() {
+        let state = tempfile::tempdir().unwrap();
+        let file = state.path().join("prodmq/backup.json");
+
+        assert!(save_answer(&file, &reply(0, "mqctl {\"users", "")).is_err() && !file.exists());
+
+        save_answer(&file, &reply(0, "mqctl {\"users\": []}\n", "")).unwrap();
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), "{\"users\": []}\n");
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(file.parent().unwrap().read_dir().unwrap().count(), 1);
+    }
+}

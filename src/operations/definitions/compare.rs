@@ -1,0 +1,79 @@
+//! Compares a definitions file with the brokers, and asks them what a change would affect.
+
+use anyhow::Result;
+
+use super::backup;
+use super::prune::{Pruning, Surplus};
+use crate::context::Context;
+use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsDocument};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::rabbitmq::connections::Connections;
+use crate::rabbitmq::definitions::Identity;
+use crate::rabbitmq::queues::{self, ClusterQueues};
+use crate::system::secret::SecretStore;
+
+/// Compares the file with the export. Asks the broker for its clients if the import restricts a
+/// permission.
+pub(crate) fn compare(
+    context: &Context,
+    target: &Target,
+    pod: &str,
+    file: &Definitions,
+    exported: &DefinitionsDocument,
+) -> Result<DefinitionsDiff> {
+    let mut diff = DefinitionsDiff::for_restore(file, exported);
+    if diff.restricts_permissions() {
+        diff.consider(&fetch_connections(context, target, pod)?);
+    }
+    Ok(diff)
+}
+
+fn fetch_connections(context: &Context, target: &Target, pod: &str) -> Result<Connections> {
+    let reply = context.tools.run(&Connections::command(target, pod), &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+    Ok(Connections::parse(&reply))
+}
+
+/// Asks the broker which of the entries are in use. Returns `None` if there is nothing to delete.
+pub(crate) fn fetch_pruning(
+    context: &Context,
+    target: &Target,
+    pod: &str,
+    surplus: Vec<Identity>,
+    file: &Definitions,
+    exported: &DefinitionsDocument,
+) -> Result<Option<Pruning>> {
+    if surplus.is_empty() {
+        return Ok(None);
+    }
+
+    let mut cluster = ClusterQueues::default();
+    if surplus.iter().any(|entry| matches!(entry.kind, "queues" | "vhosts")) {
+        let reply =
+            context.tools.run(&queues::list_with_counts(target, pod), &SecretStore::default())?;
+        context.stop_if_interrupted()?;
+        cluster = queues::read(&reply).map_err(|reason| {
+            let message = format!("`--prune`: cannot count the messages: {reason}");
+            Failure::before_changes(ErrorKind::Unreachable, message)
+        })?;
+    }
+
+    let affects_clients = surplus.iter().any(|entry| entry.clients().is_some());
+    let connections = if affects_clients {
+        fetch_connections(context, target, pod)?
+    } else {
+        Connections::default()
+    };
+    let needed_policies = file.needed_policies(exported, &surplus);
+
+    let backup = backup::file(context, target)?;
+    let surplus = Surplus {
+        entries: surplus,
+        cluster,
+        connections,
+        needed_policies,
+        protected_vhosts: exported.protected_vhosts(),
+    };
+    Ok(Some(Pruning::new(target, pod, surplus, backup)))
+}

@@ -1,0 +1,129 @@
+//! Saves the definitions before a plan destroys data.
+
+use anyhow::Result;
+
+use super::backup;
+use super::backup_folder::BackupFolder;
+use crate::context::Context;
+use crate::definitions::DefinitionsDocument;
+use crate::definitions::content::{self, KINDS};
+use crate::engine::Plan;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::rabbitmq;
+use crate::rabbitmq::inventory::ClusterInventory;
+use crate::rabbitmq::queues::Queue;
+use crate::system::process::CommandOutput;
+use crate::system::secret::SecretStore;
+use crate::text::{Text, text};
+use crate::ui::output;
+
+/// Begins the plan with an export from one of these pods. If none of them answers, the plan warns
+/// of that instead. Returns whether the plan saves the definitions.
+pub(crate) fn if_possible(context: &Context, plan: &mut Plan, pods: &[&str]) -> Result<bool> {
+    if plan.steps.iter().any(|step| step.is(backup::STEP)) {
+        return Ok(true);
+    }
+
+    let folder = BackupFolder::of(context, &plan.target)?;
+    let Some(exporter) = Exporter::find(context, &plan.target, pods)? else {
+        let last_backup = folder.describe_last();
+        plan.warnings.push(text!["no broker can export the definitions first; ", last_backup]);
+        return Ok(false);
+    };
+    plan.steps.insert(0, backup::backup_step(&plan.target, &exporter.pod, folder.new_file()));
+    Ok(true)
+}
+
+/// Begins the plan with an export, like `if_possible`.
+///
+/// # Errors
+/// All brokers are ready, but none answers. Fewer brokers may lack a majority, as after an
+/// interrupted deletion.
+pub(crate) fn unless_down(
+    context: &Context,
+    plan: &mut Plan,
+    state: &ClusterState,
+    hint: impl Into<Text>,
+) -> Result<()> {
+    let pods: Vec<&str> = state.ready().collect();
+    if if_possible(context, plan, &pods)? || pods.len() < plan.names.pods.len() {
+        return Ok(());
+    }
+    Err(no_export(&plan.target, hint).into())
+}
+
+/// Returns the error for brokers that are ready but do not export their definitions.
+pub(crate) fn no_export(target: &Target, hint: impl Into<Text>) -> Failure {
+    let message = format!(
+        "the brokers of `{}` are ready, but none of them exports its definitions",
+        target.release
+    );
+    Failure::before_changes(ErrorKind::Unreachable, message)
+        .hint("run the same command again")
+        .hint(hint)
+}
+
+/// A broker that can export its definitions.
+pub(crate) struct Exporter {
+    pub(crate) pod: String,
+    reply: CommandOutput,
+}
+
+impl Exporter {
+    /// Asks these pods, and returns the first one with the most definitions. A broker that has lost
+    /// its volume may be ready beside the cluster, and would export nothing of value.
+    pub(crate) fn find(context: &Context, target: &Target, pods: &[&str]) -> Result<Option<Self>> {
+        let exports: Vec<_> =
+            pods.iter().map(|pod| rabbitmq::definitions::export(target, pod)).collect();
+        let replies = context.tools.run_all(&exports, &SecretStore::default());
+        let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+        context.stop_if_interrupted()?;
+
+        if let Some(refused) =
+            replies.iter().find(|reply| rabbitmq::broker::refusal(reply).is_some())
+        {
+            let failure = rabbitmq::definitions::export_failure(refused);
+            output::print_error_and_hints_as_warning(&Failure { code: None, ..failure }.into());
+        }
+
+        let mut best: Option<(usize, Self)> = None;
+        for (&pod, reply) in pods.iter().zip(replies) {
+            let exporter = Self { pod: pod.to_owned(), reply };
+            if let Some(count) = exporter.count()
+                && best.as_ref().is_none_or(|(most, _)| count > *most)
+            {
+                best = Some((count, exporter));
+            }
+        }
+        Ok(best.map(|(_, exporter)| exporter))
+    }
+
+    pub(crate) fn json(&self) -> &str {
+        rabbitmq::broker::answer(&self.reply).unwrap_or_default()
+    }
+
+    /// Returns a warning if the export lacks queues of the inventory.
+    pub(crate) fn unexported_queues(&self, inventory: &ClusterInventory) -> Option<String> {
+        let silent: Vec<_> = inventory
+            .queues
+            .iter()
+            .filter(|queue| queue.counts.is_none())
+            .map(Queue::names)
+            .collect();
+        self.parse()?.unexported_queues(&silent)
+    }
+
+    fn parse(&self) -> Option<DefinitionsDocument> {
+        if !self.reply.success() {
+            return None;
+        }
+        content::parse(self.json().to_owned().into()).ok()
+    }
+
+    fn count(&self) -> Option<usize> {
+        let document = self.parse()?;
+        Some(KINDS.iter().map(|kind| document.count(kind.key)).sum())
+    }
+}

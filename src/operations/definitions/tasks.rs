@@ -1,0 +1,228 @@
+//! Imports definitions and reads them back, because RabbitMQ may report a successful import
+//! although definitions are missing.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+
+use super::backup;
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsDocument, DefinitionsFile};
+use crate::engine::Task;
+use crate::engine::execution::Execution;
+use crate::error::{ErrorKind, Failure, kind_of};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::rabbitmq::definitions::Identity;
+use crate::rabbitmq::{self, queues};
+use crate::system::clock::interruptible_sleep;
+use crate::system::units::named;
+
+/// The pause after the first attempt. Each further pause is twice as long.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+
+/// Runs an import, and repeats it while the cluster is not ready for it.
+#[derive(Debug)]
+pub(crate) struct ImportDefinitions {
+    pub(crate) op: Op,
+    pub(crate) definitions: DefinitionsFile,
+    pub(crate) pod: String,
+}
+
+impl Task for ImportDefinitions {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.op.clone()]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        retry_in_plan(run, &mut || import(run, &self.op, &self.definitions, &self.pod))
+    }
+}
+
+/// Checks that the broker exports all of these definitions. Imports missing ones again.
+#[derive(Debug)]
+pub(crate) struct VerifyDefinitions {
+    pub(crate) definitions: DefinitionsFile,
+    pub(crate) pod: String,
+}
+
+impl Task for VerifyDefinitions {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        // The task at most repeats the import of the same plan.
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let problem = "not all definitions were imported; missing";
+        import_until_complete(run, &self.definitions, &self.pod, problem, Definitions::missing)
+    }
+}
+
+/// Checks that another import of the file would add and change nothing. Imports remaining
+/// differences again.
+#[derive(Debug)]
+pub(crate) struct CompareDefinitions {
+    pub(crate) definitions: DefinitionsFile,
+    pub(crate) pod: String,
+}
+
+impl Task for CompareDefinitions {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        // The task at most repeats the import of the same plan.
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let problem = "missing or different after the import";
+        import_until_complete(run, &self.definitions, &self.pod, problem, |file, exported| {
+            Vec::from_iter(DefinitionsDiff::for_restore(file, exported).names())
+        })
+    }
+}
+
+/// Checks that the broker no longer exports these definitions.
+#[derive(Debug)]
+pub(crate) struct VerifyDeleted {
+    pub(crate) entries: Vec<Identity>,
+    pub(crate) pod: String,
+}
+
+impl Task for VerifyDeleted {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let exported = backup::fetch(run.context, &run.plan.target, &self.pod)?;
+        let remaining = exported.remaining(&self.entries);
+        if remaining.is_empty() {
+            return Ok(());
+        }
+
+        let message = format!("the brokers still have {}", named(&remaining));
+        let hint =
+            "clients may have declared them again: add them to the file, or stop these clients";
+        Err(Failure::new(ErrorKind::Failed, message).hint(hint).into())
+    }
+}
+
+/// Runs the import once. If RabbitMQ refuses an entry, the error names it.
+fn import(run: &Execution<'_>, op: &Op, file: &DefinitionsFile, pod: &str) -> Result<()> {
+    let Err(error) = run.require(op.command()) else { return Ok(()) };
+    if kind_of(&error) != ErrorKind::Failed {
+        return Err(error);
+    }
+
+    let reply =
+        run.run(&rabbitmq::definitions::find_refused(&run.plan.target, pod, file.clone()))?;
+    match rabbitmq::broker::read(&reply) {
+        Ok(Some(entry)) => Err(file.refusal_of_entry(&entry).into()),
+        _ => Err(error),
+    }
+}
+
+/// The state of the cluster before an import.
+struct Attempt {
+    /// The number of entries that were left to import.
+    remaining: usize,
+    were_all_running: bool,
+}
+
+/// Imports the entries that `find_remaining` returns until there are none. While brokers are
+/// missing, RabbitMQ skips quorum queues without an error. mqctl gives up if an import into a
+/// complete cluster brings no progress. The error begins with `problem`, and names the entries.
+fn import_until_complete(
+    run: &Execution<'_>,
+    file: &DefinitionsFile,
+    pod: &str,
+    problem: &str,
+    find_remaining: fn(&Definitions, &DefinitionsDocument) -> Vec<String>,
+) -> Result<()> {
+    let target = &run.plan.target;
+    let mut last_attempt: Option<Attempt> = None;
+
+    retry_in_plan(run, &mut || {
+        loop {
+            // The buffer for the export grows in steps, so the file is read when those copies are
+            // freed.
+            let exported = backup::fetch(run.context, target, pod)?;
+            let names = find_remaining(&file.read()?, &exported);
+            drop(exported);
+            if names.is_empty() {
+                return Ok(());
+            }
+
+            // The last import has brought no progress. `retry_in_plan` repeats it after a timeout.
+            if let Some(last) = last_attempt.take()
+                && names.len() >= last.remaining
+            {
+                let message = format!("{problem}: {}", named(&names));
+                let failure = if last.were_all_running && are_all_running(run, pod)? {
+                    Failure::new(ErrorKind::Failed, message)
+                } else {
+                    Failure::new(ErrorKind::TimedOut, message + "; not all brokers are running")
+                };
+                return Err(failure.hint("run the same command again to repeat the import").into());
+            }
+
+            // A broker that starts during the import has not taken part in it.
+            let attempt =
+                Attempt { remaining: names.len(), were_all_running: are_all_running(run, pod)? };
+            let only = Some(Arc::new(names.into_iter().collect()));
+            let rest = DefinitionsFile { only, ..file.clone() };
+            import(run, &rabbitmq::import(target, pod, rest.clone()), &rest, pod)?;
+            last_attempt = Some(attempt);
+        }
+    })
+}
+
+/// Returns whether all brokers serve clients. The status is not enough: on Mnesia, it lists a
+/// booting broker as running.
+fn are_all_running(run: &Execution<'_>, pod: &str) -> Result<bool> {
+    let reply = run.run(&queues::list(&run.plan.target, pod))?;
+    Ok(queues::read(&reply).is_ok_and(|cluster| cluster.running == cluster.brokers))
+}
+
+/// Calls `retry` with the time limit of the plan, as long as mqctl holds the Lease.
+fn retry_in_plan(run: &Execution<'_>, attempt: &mut dyn FnMut() -> Result<()>) -> Result<()> {
+    let mut lease = Ok(());
+    retry(run.context, run.plan.timeout, &|text| run.progress.message(text), &mut || {
+        lease = run.lock.require_held(run);
+        if lease.is_ok() { attempt() } else { Ok(()) }
+    })?;
+    lease
+}
+
+/// Repeats the attempt while it fails with a transient error, until the time limit. Reports each
+/// new reason.
+#[expect(clippy::disallowed_methods, reason = "door: the repetition has a limit")]
+pub(crate) fn retry<T>(
+    context: &Context,
+    limit: Duration,
+    report: &dyn Fn(&str),
+    attempt: &mut dyn FnMut() -> Result<T>,
+) -> Result<T> {
+    let began = Instant::now();
+    let mut pause = FIRST_PAUSE;
+    let mut reported = String::new();
+
+    loop {
+        let error = match attempt() {
+            Err(error) if kind_of(&error).is_transient() => error,
+            result => return result,
+        };
+        let Some(left) = limit.checked_sub(began.elapsed()) else { return Err(error) };
+
+        if reported != error.to_string() {
+            reported = error.to_string();
+            report(&format!("trying again for up to {} s: {reported}", left.as_secs() + 1));
+        }
+
+        interruptible_sleep(pause.min(left), &|| context.interrupted());
+        context.stop_if_interrupted()?;
+        pause = (pause * 2).min(LONGEST_PAUSE);
+    }
+}

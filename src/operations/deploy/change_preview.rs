@@ -1,0 +1,230 @@
+//! The preview of a change for the planner: the next revision as Helm renders it, and the brokers'
+//! answers.
+
+use std::path::Path;
+
+use anyhow::{Error, Result};
+use serde_json::Value;
+
+use super::release_change::{NextRevision, ReleaseChange};
+use super::steps::{recreate_statefulset, replaced_secrets};
+use super::{network_policies, planner, version_check};
+use crate::context::Context;
+use crate::definitions::Definitions;
+use crate::diagnosis::drift;
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::live::credentials::{self, secret_readers};
+use crate::live::preview::render::render_chart;
+use crate::live::preview::{UpgradePreview, preview};
+use crate::operations::definitions::backup;
+use crate::profile::Release;
+use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
+use crate::system::secret::SecretKind;
+use crate::system::yaml;
+use crate::text::mqctl;
+use crate::{chart, helm, rabbitmq};
+
+/// The result of the preview.
+pub(crate) struct ChangePreview {
+    pub(crate) next: Option<NextRevision>,
+    /// All objects of the next revision. Empty if Helm did not render it.
+    pub(crate) objects: Vec<Value>,
+}
+
+impl ChangePreview {
+    /// Previews the change. `is_plan` is true if the command only shows the plan.
+    ///
+    /// # Errors
+    /// The chart does not render with these values, or the API server or Helm would refuse its
+    /// objects.
+    pub(super) fn fetch(
+        context: &Context,
+        change: &ReleaseChange<'_>,
+        is_plan: bool,
+        definitions: Option<&Definitions>,
+    ) -> Result<Self> {
+        let next = fetch_next_revision(context, change, definitions)
+            .map_err(|error| with_adopt_hint(error, &change.release.profile.name))?;
+
+        let objects = match next.as_ref().and_then(|next| next.preview.as_ref()) {
+            Some(preview) => preview.rendered.clone(),
+            None => render_first_revision(context, change, is_plan)?,
+        };
+        Ok(Self { next, objects })
+    }
+}
+
+/// Asks the brokers of an existing release, even if nothing would change: only they can prove that
+/// the secrets work. Helm renders the next revision if something might change.
+fn fetch_next_revision(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    definitions: Option<&Definitions>,
+) -> Result<Option<NextRevision>> {
+    let ReleaseChange { release, state, .. } = *change;
+    let Release { profile, target, .. } = release;
+    if change.awaits_chart() || (state.release.is_missing() && !change.opt_ins.without_chart) {
+        return Ok(None);
+    }
+
+    // The brokers answer while Helm renders.
+    let secrets = &change.credentials.secrets;
+    let queries = drift::status_query(profile, definitions)
+        .with(version_check::needed_details(change))
+        .with(rabbitmq::queue_report::DETAILS)
+        .commands(target, state.running(), &profile.credentials.username, secrets);
+    let (preview, replies) = compare_revisions(context, change, queries)?;
+
+    let mut cannot_grow = None;
+    if let Some(preview) = &preview {
+        network_policies::require_no_other(context, change, preview)?;
+        cannot_grow = fetch_resize_error(context, change, preview)?;
+    }
+
+    let answers: Vec<_> = state
+        .running()
+        .zip(&replies)
+        .map(|(pod, reply)| (pod.to_owned(), rabbitmq::read(reply)))
+        .collect();
+    // The brokers do not have a pending password yet: the plan sets it.
+    let known: &[SecretKind] =
+        if change.has_pending_password() { &[SecretKind::ErlangCookie] } else { &SecretKind::BOTH };
+    credentials::check_against_brokers(change.credentials, release, &answers, known)?;
+
+    let backup = backup::file(context, target)?;
+    let outgoing = replaced_secrets::outgoing(preview.as_ref(), state);
+    let read_by_others = secret_readers::fetch(&context.tools, release, &outgoing)?;
+    Ok(Some(NextRevision { preview, answers, cannot_grow, read_by_others, backup }))
+}
+
+/// Returns the next revision if Helm can compare it with the last one, and the replies to
+/// `broker_queries` in any case.
+fn compare_revisions(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    broker_queries: Vec<CommandSpec>,
+) -> Result<(Option<UpgradePreview>, Vec<CommandOutput>)> {
+    let Release { profile, target, .. } = change.release;
+    let secrets = &change.credentials.secrets;
+    if !planner::might_change(change) || !can_compare(change) {
+        let replies = context.tools.run_all(&broker_queries, secrets);
+        return Ok((None, replies.into_iter().collect::<Result<_>>()?));
+    }
+
+    extract_chart(change)?;
+    let dry_run = helm::dry_run(target, &change.chart, profile.values_for_stdin(&change.values()));
+    // Unlike external charts, the built-in chart generates no passwords or certificates.
+    let may_generate = !profile.uses_embedded_chart();
+    let (preview, replies) = preview(
+        &context.tools,
+        target,
+        change.state.stateful_set.as_ref(),
+        (dry_run, may_generate),
+        broker_queries,
+        secrets,
+    )?;
+    Ok((Some(preview), replies))
+}
+
+/// Helm cannot compare the revisions if its last operation was interrupted. A chart that takes a
+/// secret as a value renders the same objects as before only with that secret.
+fn can_compare(change: &ReleaseChange<'_>) -> bool {
+    let needed_secrets = change.release.profile.chart.plain_secrets();
+
+    change.state.release.get().is_some_and(|release| !release.pending())
+        && needed_secrets.iter().all(|kind| change.credentials.secrets.get(*kind).is_some())
+}
+
+/// The API server's error if the volumes have to grow but cannot.
+fn fetch_resize_error(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    preview: &UpgradePreview,
+) -> Result<Option<String>> {
+    let Some(dry_run) = recreate_statefulset::dry_run_resize(change, &preview.changes) else {
+        return Ok(None);
+    };
+
+    let reply = context.tools.run(&dry_run, &change.credentials.secrets)?;
+    Ok(if reply.success() { None } else { Some(reply.stderr) })
+}
+
+/// Adds a hint if the chart did not find mqctl's Secret: the brokers still have its content.
+fn with_adopt_hint(mut error: Error, profile: &str) -> Error {
+    if let Some(failure) = error.downcast_mut::<Failure>()
+        && failure.code == Some(ErrorCode::HelmPasswords)
+    {
+        let adopt = mqctl!["credentials", "adopt", profile];
+        failure.hints.push(adopt.comment("restores the Secret from the brokers"));
+    }
+    error
+}
+
+/// The objects of a new release. Empty if there is no need to render them.
+fn render_first_revision(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    is_plan: bool,
+) -> Result<Vec<Value>> {
+    let ReleaseChange { release, state, .. } = *change;
+    let Release { profile, target, .. } = release;
+    if state.release.is_present() || change.opt_ins.without_chart {
+        return Ok(Vec::new());
+    }
+
+    // An installation of the built-in chart without values does not wait for its objects: they are
+    // always valid. If its StatefulSet and Services do not exist, there is also no manual
+    // installation.
+    let is_default =
+        profile.uses_embedded_chart() && !profile.uses_operator() && profile.values.is_empty();
+    let has_objects = state.stateful_set.is_some() || !state.services.is_empty();
+    if is_default && !has_objects && !is_plan {
+        return Ok(Vec::new());
+    }
+
+    // The values keep the placeholder `(password)`, because the password may not exist yet.
+    extract_chart(change)?;
+    let values = vec![StdinPart::Text(change.values().to_string())];
+    let dry_run = helm::dry_run(target, &change.chart, values);
+    let secrets = &change.credentials.secrets;
+
+    // Charts detect OpenShift by its APIs. For a first installation, Helm 4 reads them only in a
+    // server-side dry run.
+    if state.assigns_users {
+        let reply = context.tools.run(&helm::with_server_lookup(dry_run.clone()), secrets)?;
+        if !helm::lacks_server_lookup(&reply) {
+            return Ok(yaml::parse_documents(&helm::read_rendered(&reply)?));
+        }
+    }
+
+    let reply = context.tools.run(&dry_run, secrets)?;
+    // Helm renders an upgrade of the release that a rebuild has yet to delete, and refuses that if
+    // it is pending.
+    if change.opt_ins.replaces_release && !reply.success() {
+        let objects = render_offline(context, change)?;
+        if !objects.is_empty() {
+            return Ok(objects);
+        }
+    }
+    Ok(yaml::parse_documents(&helm::read_rendered(&reply)?))
+}
+
+/// Renders all objects of the chart without the cluster, if Helm refuses to compare them with the
+/// existing ones.
+///
+/// # Errors
+/// Helm cannot be started. If the chart does not render, the result is empty, and Helm reports the
+/// reason later.
+pub(crate) fn render_offline(context: &Context, change: &ReleaseChange<'_>) -> Result<Vec<Value>> {
+    let reply = render_chart(&context.tools, &context.cache()?, change.release, change.state)?;
+    Ok(if reply.success() { yaml::parse_documents(&reply.stdout) } else { Vec::new() })
+}
+
+fn extract_chart(change: &ReleaseChange<'_>) -> Result<()> {
+    let profile = &change.release.profile;
+    if profile.uses_embedded_chart() {
+        chart::extract(profile.embedded, Path::new(&change.chart.reference))?;
+    }
+    Ok(())
+}

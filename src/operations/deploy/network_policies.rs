@@ -1,0 +1,86 @@
+//! Network policies add up, so the default policy of the built-in chart admits clients that another
+//! one has kept out.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::release_change::ReleaseChange;
+use crate::chart;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::manifest_diff::{ChangeKind, object_name};
+use crate::kube::kubectl;
+use crate::live::preview::UpgradePreview;
+use crate::live::state::Existence;
+use crate::profile::Profile;
+use crate::system::process::CommandOutput;
+use crate::text::Text;
+
+/// Refuses to add the default policy to an existing release that another policy may protect.
+pub(super) fn require_no_other(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    preview: &UpgradePreview,
+) -> Result<()> {
+    let adds_policy = preview.changes.objects.iter().any(|changed| {
+        changed.what == ChangeKind::Created && changed.object.starts_with("NetworkPolicy/")
+    });
+    if !adds_policy || !has_default_policy(&change.release.profile) {
+        return Ok(());
+    }
+
+    let reply = fetch_policies(context, change)?;
+    let reason = match kubectl::items(&reply).first() {
+        Some(policy) => format!("`{}` may restrict them now", object_name(policy)),
+        None if kubectl::is_whole_list(&reply) => return Ok(()),
+        None => "mqctl cannot read whether another policy restricts them now".to_owned(),
+    };
+
+    let message = format!("the chart's new NetworkPolicy would admit all clients, and {reason}");
+    let hint = Text::setting("values: {networkPolicy: {enabled: false}}")
+        .comment("in the profile; `true` admits all clients");
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
+}
+
+/// Warns if a new release gets the default policy in a namespace that may restrict access to all
+/// its pods.
+pub(super) fn warning(context: &Context, change: &ReleaseChange<'_>) -> Result<Option<Text>> {
+    let is_new = change.state.release.is_missing() && change.state.namespace != Existence::Missing;
+    if !is_new || !has_default_policy(&change.release.profile) {
+        return Ok(None);
+    }
+
+    let reply = fetch_policies(context, change)?;
+    let subject = match kubectl::items(&reply).iter().find(|policy| restricts_all_pods(policy)) {
+        Some(policy) => format!("`{}`", object_name(policy)),
+        None if kubectl::is_whole_list(&reply) => return Ok(None),
+        None => "mqctl cannot read whether a NetworkPolicy".to_owned(),
+    };
+
+    let warning = format!(
+        "{subject} restricts access to all pods of the namespace, but the chart's policy admits \
+         all clients; to restrict them, set `values.networkPolicy.clients`"
+    );
+    Ok(Some(warning.into()))
+}
+
+fn has_default_policy(profile: &Profile) -> bool {
+    let is_chosen = profile.restricts_clients()
+        || chart::find_in(&profile.values, &["networkPolicy", "enabled"]).is_some();
+    profile.uses_embedded_chart() && !is_chosen
+}
+
+fn restricts_all_pods(policy: &Value) -> bool {
+    let spec = &policy["spec"];
+    let selects_all_pods = spec["podSelector"] == json!({});
+    let covers_ingress =
+        spec["policyTypes"].as_array().is_some_and(|types| types.contains(&json!("Ingress")));
+    let admits_all = spec["ingress"].as_array().is_some_and(|rules| rules.contains(&json!({})));
+
+    selects_all_pods && covers_ingress && !admits_all
+}
+
+fn fetch_policies(context: &Context, change: &ReleaseChange<'_>) -> Result<CommandOutput> {
+    let list = kubectl::list_all(&change.release.target, "networkpolicies");
+    context.tools.run(&list, &change.credentials.secrets)
+}

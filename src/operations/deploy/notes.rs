@@ -1,0 +1,117 @@
+//! What the plan of an installation or an upgrade reports besides its steps.
+
+use std::collections::BTreeSet;
+
+use super::release_change::ReleaseChange;
+use super::steps::{reconfigure, recreate_statefulset};
+use super::summary::summarize;
+use super::upgrade_path;
+use crate::diagnosis::drift::{Difference, DriftKind, Remedy};
+use crate::diagnosis::lint;
+use crate::engine::PlanNotes;
+use crate::operations::backup::offer;
+use crate::rabbitmq::alarm;
+use crate::text::{Text, text};
+
+/// Sorts the differences: those that a step reverts go to `fixed_by_steps`, and those that no step
+/// removes go to `drift`.
+pub(super) fn notes(change: &ReleaseChange<'_>, runs_helm: bool) -> PlanNotes {
+    let profile = &change.release.profile;
+
+    let mut fixed_by_steps = Vec::new();
+    for conflict in change.preview().into_iter().flat_map(|preview| &preview.foreign) {
+        let reverted = Difference::reverted_by_upgrade(&conflict.field, &conflict.manager, profile);
+        fixed_by_steps.push(reverted);
+    }
+    if runs_helm {
+        fixed_by_steps.extend(drift_outside_preview(change).cloned());
+    }
+
+    let drift = change
+        .drift
+        .iter()
+        .filter(|difference| !is_fixed(change, difference, runs_helm))
+        .map(|difference| difference.clone().despite_upgrade(profile))
+        .collect();
+
+    PlanNotes {
+        summary: if runs_helm { summarize(change) } else { None },
+        fixed_by_steps,
+        drift,
+        forecast: change.forecast.to_vec(),
+        ..PlanNotes::default()
+    }
+}
+
+/// Whether a step of the plan removes this difference.
+fn is_fixed(change: &ReleaseChange<'_>, difference: &Difference, runs_helm: bool) -> bool {
+    let helm_restarts_pods = runs_helm && change.restarts();
+
+    match difference.kind {
+        DriftKind::Setting | DriftKind::Plugin | DriftKind::Restart => {
+            helm_restarts_pods || !reconfigure::outdated_pods(change, runs_helm).is_empty()
+        }
+        DriftKind::Versions if matches!(difference.remedy, Remedy::Profile(_)) => {
+            helm_restarts_pods
+        }
+        DriftKind::Storage => {
+            recreate_statefulset::enlarge_older_claims(change).is_some()
+                || recreate_statefulset::recreates(change)
+        }
+        DriftKind::PodManagementPolicy => recreate_statefulset::recreates(change),
+        // The external Service and the users have their own steps.
+        DriftKind::Exposure | DriftKind::MissingUser | DriftKind::RemovedUser => true,
+        DriftKind::FeatureFlags => {
+            change.operation.enables_flags() || upgrade_path::series_to_prepare(change).is_some()
+        }
+        DriftKind::Definitions => change.import.is_some(),
+        _ => runs_helm && difference.is_fixed_by_upgrade(),
+    }
+}
+
+/// The differences that an upgrade removes although neither the comparison of the revisions nor the
+/// API server shows them.
+pub(super) fn drift_outside_preview<'a>(
+    change: &'a ReleaseChange<'_>,
+) -> impl Iterator<Item = &'a Difference> {
+    let mut shown_fields: Vec<&String> = Vec::new();
+    if let Some(preview) = change.preview() {
+        for object in &preview.changes.objects {
+            shown_fields.extend(object.fields.iter().map(|field| &field.path));
+        }
+        shown_fields.extend(preview.foreign.iter().map(|conflict| &conflict.field));
+    }
+
+    change.drift.iter().filter(move |difference| {
+        difference.is_fixed_by_upgrade()
+            && !matches!(difference.kind, DriftKind::Values | DriftKind::Secret)
+            && !shown_fields.iter().any(|field| difference.covers_field(field))
+    })
+}
+
+/// The warnings about the profile, the version and the alarms.
+pub(super) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
+    let profile = &change.release.profile;
+    let mut warnings = Vec::new();
+
+    // The forecast may say the same as a warning of the profile.
+    for warning in lint::remaining_warnings(&profile.warnings, change.forecast) {
+        warnings.push(format!("`{}`: {}", warning.path, warning.text).into());
+    }
+
+    if let Some(old_tag) = change.state.volume_image()
+        && change.state.is_other_series(&profile.image.tag)
+    {
+        warnings.push(text![
+            "RabbitMQ does not support a downgrade, so these volumes cannot go back to ",
+            old_tag,
+        ]);
+        warnings.extend(offer::backup_first(change.release, change.state));
+    }
+
+    // Every broker reports all alarms of the cluster.
+    let alarms = change.statuses().filter_map(|status| status.alarms.as_ref()).flatten();
+    let alarms: BTreeSet<_> = alarms.map(|term| alarm::describe(term)).collect();
+    warnings.extend(alarms.into_iter().map(Text::from));
+    warnings
+}

@@ -1,0 +1,420 @@
+//! Plans an installation or an upgrade: checks, credentials, Secret, Helm, boot, login.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::release_change::ReleaseChange;
+use super::steps::{
+    default_queue_type, distribution, protection, reconfigure, recreate_statefulset,
+    replaced_secrets, secret_values, store_credentials, upgrade, users,
+};
+use super::{notes, object_changes, preconditions, rollout, upgrade_path};
+use crate::chart::ChartRef;
+use crate::diagnosis::drift;
+use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan, Step};
+use crate::error::Failure;
+use crate::helm::{self, HelmRelease, privileges};
+use crate::kube::kubectl;
+use crate::live::references::rendered_set;
+use crate::live::state::BrokerSet;
+use crate::operations::brokers::login::{log_in, ready_line};
+use crate::operations::brokers::{roll, start};
+use crate::operations::credentials::store;
+use crate::operations::expose;
+use crate::operations::helm_release::pending;
+use crate::operations::profile_file::about;
+use crate::profile::helm::{expected_digest, overrides};
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::BrokerStatus;
+use crate::system::units;
+use crate::text::{Style, Text, mqctl, text};
+
+/// Plans an installation or an upgrade. After an interruption, the next run plans what is left.
+///
+/// # Errors
+/// A check fails: for example, the StorageClass does not exist, the release has another chart, or
+/// the external Service has another owner.
+pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
+    let ReleaseChange { release, state, .. } = *change;
+    preconditions::check_all(change)?;
+    if change.awaits_chart() {
+        return Ok(before_chart(change));
+    }
+
+    let expose_input = change.expose_input();
+    let external_service = match &expose_input {
+        Some(input) => expose::planner::apply(input),
+        None => None,
+    };
+
+    // The Secrets and the Helm release.
+    let mut steps = change_release(change)?;
+    let runs_helm = !steps.is_empty() && !change.opt_ins.without_chart;
+    let outdated_pods = reconfigure::outdated_pods(change, runs_helm);
+    if !distribution::needs_shutdown(change) {
+        steps.extend(start::withdraw_announcement(state));
+    }
+    let must_boot = !steps.is_empty() || !outdated_pods.is_empty() || !has_booted(change);
+    steps.extend(protection::record(release, state));
+
+    // The Service is created before the wait, so that the load balancer gets its address while the
+    // brokers boot.
+    steps.extend(external_service);
+    if must_boot {
+        if change.has_pending_password() {
+            let secret = store_credentials::secret_of(change, None);
+            steps.extend(store::apply_password(&secret, state));
+        }
+        steps.push(boot(change));
+    }
+    steps.extend(reconfigure::restart_pods(change, &outdated_pods)?);
+
+    // The content of the running brokers.
+    if let Some(import) = change.import {
+        steps.push(import.step(change));
+    }
+    if must_boot {
+        steps.push(log_in(release));
+    }
+    steps.extend(users::write(change)?);
+    steps.extend(users::delete(change));
+
+    // What has to wait until all brokers run the new revision.
+    steps.extend(replaced_secrets::delete(change));
+    steps.extend(upgrade_path::later_steps(change));
+    steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
+    steps.extend(recreate_statefulset::enlarge_older_claims(change));
+    steps.extend(expose_input.as_ref().and_then(expose::planner::reach));
+
+    Ok(Plan { notes: notes::notes(change, runs_helm), ..plan(change, steps) })
+}
+
+/// Plans what must exist before another tool deploys the chart.
+fn before_chart(change: &ReleaseChange<'_>) -> Plan {
+    let install = mqctl!["install", change.release.profile.name, "--without-chart"];
+    let next = text!["deploy the chart, then: ", install];
+
+    Plan {
+        no_change_message: text!["the Secrets exist; ", &next],
+        next_steps: vec![text!["the Secrets are stored; ", next]],
+        ..plan(change, store_credentials::store(change))
+    }
+}
+
+fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
+    let ReleaseChange { release, state, .. } = *change;
+    let brokers = units::count(release.profile.replicas, "broker");
+    let revision = match state.release.get() {
+        Some(deployed) => format!("revision {}, ", deployed.revision),
+        None => String::new(),
+    };
+
+    Plan {
+        summary: about(change.final_profile()),
+        changes: change.preview().map_or_else(Vec::new, |preview| preview.changes.objects.clone()),
+        warnings: warnings(change),
+        no_change_message: format!("nothing to change ({revision}{brokers} ready)").into(),
+        next_steps: how_to_connect(release),
+        timeout: change.timeout,
+        ..Plan::new(change.operation.command_name(), release, state, steps)
+    }
+}
+
+fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
+    let ReleaseChange { release, state, .. } = *change;
+
+    let mut warnings = notes::warnings(change);
+    warnings.extend(rollout::stream_warning(change));
+    warnings.extend(preconditions::password_warning(change));
+    warnings.extend(masked_removal(change));
+    warnings.extend(replaced_secrets::warnings(change));
+    warnings.extend(users::warning(change));
+    warnings.extend(protection::warning(release, state));
+    if let Some(import) = change.import {
+        warnings.extend(import.warnings.iter().map(Text::from));
+    }
+
+    // Only `mqctl plan` and `--dry-run` get here while another process holds the Lease: other
+    // commands wait for it.
+    if let Some(lease) = &state.lease
+        && !lease.is_expired
+    {
+        warnings.push(format!("another mqctl process is changing this release: {lease}").into());
+    }
+
+    // Another program may keep the cluster stopped on purpose.
+    if state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
+        let name = &release.target.release;
+        warnings.push(format!("`{name}` has zero replicas: this plan starts its brokers").into());
+    }
+    warnings
+}
+
+fn how_to_connect(release: &Release) -> Vec<Text> {
+    let profile = &release.profile;
+    let name = &profile.name;
+
+    let (protocol, host, port) = release.client_address();
+    let inside = protocol.url(&profile.credentials.username, &host, port);
+    let outside: Text = if profile.expose.is_some() {
+        "the address above".into()
+    } else {
+        mqctl!["expose", name].into()
+    };
+
+    let mut lines = vec![
+        ready_line(release),
+        text!["  inside the cluster   ", inside],
+        text!["  from this computer   ", mqctl!["connect", name]],
+        text!["  from outside         ", outside],
+        text!["  password             ", mqctl!["credentials", "show", name, "--reveal"]],
+    ];
+    for user in &profile.users {
+        if let Some(binding) = &user.binding {
+            lines.push(format!("  user {:<15} Secret {binding}", user.name).into());
+        }
+    }
+    lines
+}
+
+/// The steps that change the release. There are none if Helm has deployed exactly this already.
+fn change_release(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
+    if change.opt_ins.without_chart {
+        return Ok(store_credentials::store(change));
+    }
+    let values = change.values();
+    if is_unchanged(change, &values) {
+        return Ok(Vec::new());
+    }
+
+    let mut steps = Vec::new();
+    steps.extend(pending::clear(change.state, change.removes_brokers())?);
+    steps.extend(store_credentials::store(change));
+    steps.extend(upgrade::before_helm(change)?);
+    steps.extend(replaced_secrets::keep_until_rollout(change));
+    steps.extend(reconfigure::record_outdated_pods(change));
+    steps.extend(recreate_statefulset::before_helm(change));
+
+    steps.push(recreate_statefulset::after_helm(change, run_helm(change, &values)?));
+
+    // As long as the Secret differs from the secrets file, the next run knows that Helm still needs
+    // the new values.
+    steps.extend(store_secret_values(change));
+    steps.extend(recreate_stuck_pods(change));
+    Ok(steps)
+}
+
+fn store_secret_values(change: &ReleaseChange<'_>) -> Option<Step> {
+    secret_values::write_secret(change.release, change.state, &change.credentials.secrets.values)
+}
+
+/// Whether the plan might change an existing release. Only then does Helm render the next revision.
+pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
+    let Some(release) = change.state.release.get() else { return false };
+
+    (!release.pending() || release.is_interrupted_upgrade())
+        && !change.opt_ins.without_chart
+        && change.release.profile.uses_chart(&release.chart)
+        && (change.operation.enables_flags() || !is_unchanged(change, &change.values()))
+}
+
+/// Whether nothing has to change: Helm has deployed this chart with these values, an upgrade would
+/// remove no drift, and mqctl's Secret has the credentials.
+fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
+    change.state.release.get().is_some_and(HelmRelease::deployed)
+        && change.state.stateful_set.is_some()
+        && !change.changes_replicas()
+        && change.credentials.to_generate().is_empty()
+        && change.has_complete_secret()
+        && store_secret_values(change).is_none()
+        && !drift::upgrade_fixes_drift(change.release, change.state)
+        && renders_same_objects(change, values)
+}
+
+/// The built-in chart keeps a digest of its values on the StatefulSet. Other charts have none, so
+/// Helm has to compare the manifests.
+fn renders_same_objects(change: &ReleaseChange<'_>, values: &Value) -> bool {
+    match change.release.profile.chart {
+        ChartRef::Builtin => {
+            let set = change.state.stateful_set.as_ref();
+            set.and_then(|set| set.values_digest.as_deref()) == expected_digest(values)
+        }
+        ChartRef::External(_) => change.preview().is_some_and(|preview| {
+            preview.changes.objects.is_empty() && preview.foreign.is_empty()
+        }),
+    }
+}
+
+/// Whether the brokers run as an earlier, completed run has left them.
+fn has_booted(change: &ReleaseChange<'_>) -> bool {
+    change.state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
+        && is_proven_healthy(change)
+        && change.is_boot_recorded()
+        && change.state.journal.size_before_shutdown.is_none()
+        && !change.has_pending_password()
+}
+
+/// Whether the answers that the plan is based on already prove that the release is healthy. A
+/// broker that did not answer proves nothing.
+fn is_proven_healthy(change: &ReleaseChange<'_>) -> bool {
+    let expected = ExpectedHealth::of(change.release);
+
+    expected.pods.iter().all(|pod| {
+        let Some(status) = change.status_of(pod) else { return false };
+        // Alarms come and go without a change of the release, and the plan warns of them.
+        let status = BrokerStatus { alarms: None, ..status.clone() };
+        expected.problem(pod, &status, &change.credentials.secrets).is_none()
+    })
+}
+
+fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure> {
+    let Release { profile, target, .. } = change.release;
+    let existing = change.state.release.get();
+    let is_upgrade = existing.is_some_and(|release| !release.status.starts_with("pending-install"));
+    let (title, done) = if is_upgrade {
+        ("helm upgrade", "helm release upgraded")
+    } else {
+        ("helm install", "helm release installed")
+    };
+    let detail = match change.preview() {
+        Some(preview) => object_changes::count(&preview.changes),
+        None => count_objects(profile),
+    };
+    let impact =
+        if masked_removal(change).is_some() { Impact::Destructive } else { Impact::Modifying };
+
+    let mut step = with_chart(Step::new(impact, title, detail).notes(helm_notes(change)), change);
+    if let Some(preview) = change.preview() {
+        default_queue_type::declare_effects(&mut step, &preview.changes);
+    }
+
+    // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set,
+    // unless both numbers are equal.
+    let keeps_set =
+        !distribution::needs_shutdown(change) && !recreate_statefulset::recreates(change);
+    if change.changes_replicas() && keeps_set {
+        step = start::resize(change.state, step, profile.replicas)?;
+    }
+
+    // Without a preview, mqctl can't rule out that the pod template changes.
+    if change.restarts() || (change.preview().is_none() && is_upgrade) {
+        let next = change.preview().and_then(|it| rendered_set(change.release, &it.rendered));
+        step = roll::to_template(change.state, step, next.as_ref())?;
+    }
+
+    let stdin = profile.values_for_stdin(values);
+    let upgrade = helm::upgrade_install(target, &change.chart, stdin, profile.timeouts.install);
+    Ok(step.run(upgrade.stopping(&rollout::restarting(change))).done(done))
+}
+
+/// Lets the step write the built-in chart to the folder that Helm reads it from, if the release
+/// uses that chart.
+pub(crate) fn with_chart(mut step: Step, change: &ReleaseChange<'_>) -> Step {
+    let profile = &change.release.profile;
+    if !profile.uses_embedded_chart() {
+        return step;
+    }
+
+    step.has_default_chart =
+        profile.values.is_empty() && privileges::is_usual_image(&profile.image.repository);
+    step.action(LocalChange::ExtractChart(profile.embedded, PathBuf::from(&change.chart.reference)))
+}
+
+/// `1 StatefulSet, 2 Services, 4 other objects`
+fn count_objects(profile: &Profile) -> String {
+    if profile.chart != ChartRef::Builtin {
+        return "1 StatefulSet, 2 Services, and the other objects of the chart".to_owned();
+    }
+
+    let objects = profile.chart_objects();
+    if profile.uses_operator() {
+        return format!("1 RabbitmqCluster, {}", units::count(objects.len() - 1, "other object"));
+    }
+
+    let services = objects.iter().filter(|(kind, _)| kind == "Service").count();
+    let others = objects.len() - services - 1;
+    format!("1 StatefulSet, {services} Services, {others} other objects")
+}
+
+/// The lines below the step that runs Helm.
+fn helm_notes(change: &ReleaseChange<'_>) -> Vec<Text> {
+    let ReleaseChange { release, state, .. } = *change;
+    let mut lines = match change.preview() {
+        Some(preview) => object_changes::notes(&preview.changes),
+        None => Vec::new(),
+    };
+
+    let is_parallel = state.stateful_set.as_ref().map(|set| set.parallel);
+    let overrides = release.profile.overrides(is_parallel);
+    lines.extend(overrides::in_lines(&overrides).into_iter().map(Text::from));
+
+    // Volumes without a StatefulSet have the data of an earlier installation.
+    if state.stateful_set.is_none() && !state.claims.is_empty() {
+        let claims = Text::join(state.claims.iter().map(|claim| &claim.metadata.name), ", ");
+        lines.push(text!["reuses existing volumes with their data: ", claims]);
+        lines.extend(state.without_volume(&release.names).map(Text::from));
+    }
+
+    for difference in notes::drift_outside_preview(change) {
+        lines.push(Style::Changed.text(format!("~ {}", difference.message)));
+    }
+    lines.extend(replaced_secrets::restart_reason(change));
+    lines
+}
+
+/// A warning if the next revision removes something that the plan cannot show.
+fn masked_removal(change: &ReleaseChange<'_>) -> Option<Text> {
+    let places = change.preview()?.changes.masked_removals.join(", ");
+    if places.is_empty() {
+        return None;
+    }
+    Some(text!["this upgrade removes content that the plan masks: ", places])
+}
+
+/// Deletes pods which cannot run. Otherwise the StatefulSet controller would replace only the
+/// highest one and wait until it is ready, while its broker waits for peers that still have the old
+/// template. The controller may replace one of them first. Then its successor is deleted, which has
+/// only just started.
+fn recreate_stuck_pods(change: &ReleaseChange<'_>) -> Option<Step> {
+    let stuck = change
+        .state
+        .pods
+        .iter()
+        .filter(|pod| pod.needs_recreation() || (change.restarts() && pod.fails_to_start()));
+    let pods: Vec<String> = stuck.map(|pod| pod.name.clone()).collect();
+    if pods.is_empty() || distribution::needs_shutdown(change) {
+        return None;
+    }
+
+    let step = Step::changes("recreate stuck pods", pods.join(", ")).done("stuck pods recreated");
+    Some(roll::delete_stuck_pods(change.state, step, &pods))
+}
+
+/// Waits for all brokers. The step then records the image that has booted, because the volumes
+/// belong to that version from now on.
+fn boot(change: &ReleaseChange<'_>) -> Step {
+    let Release { profile, target, .. } = change.release;
+    let (title, detail) = rollout::describe(change);
+    let mut step = Step::reads(title, detail)
+        .wait(Condition::AllReady)
+        .done(format!("{} ready", units::count(profile.replicas, "broker")));
+
+    if change.state.journal.size_before_shutdown.is_some() {
+        step = step.record(target, |journal| journal.size_before_shutdown = None);
+    }
+
+    // The first import of the definitions records the boot itself, so that it is repeated after an
+    // interruption.
+    let has_first_import = change.import.is_some_and(|import| import.diff.is_none());
+    if !change.is_boot_recorded() && !has_first_import {
+        step = step.action(note_boot(change));
+    }
+    step
+}
+
+pub(crate) fn note_boot(change: &ReleaseChange<'_>) -> Action {
+    let Release { profile, target, names } = change.release;
+    Action::Do(kubectl::note_boot(target, &names.secret, &profile.image.tag))
+}

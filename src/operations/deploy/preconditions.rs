@@ -1,0 +1,423 @@
+//! Checks that refuse an installation or an upgrade before anything is changed.
+
+use anyhow::Result;
+
+use super::release_change::{Operation, ReleaseChange};
+use super::steps::{distribution, recreate_statefulset};
+use super::version_check;
+use crate::chart::{EmbeddedChart, profile_hint};
+use crate::diagnosis::drift::{self, Difference, DriftInput, Remedy};
+use crate::diagnosis::lint::LintWarning;
+use crate::engine::ExpectedHealth;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::live::refusals::{refusal, require_started};
+use crate::live::state::{BrokerPod, ClusterState, Existence, operator};
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::alarm;
+use crate::system::secret::SecretKind;
+use crate::text::{Command, Text, mqctl, text};
+
+/// Checks the profile against the state of the cluster, without a preview of the next revision.
+///
+/// # Errors
+/// The first check that fails: exit 78, or 65 for an unusable password. Nothing changed.
+pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
+    let ReleaseChange { release, state, .. } = *change;
+    let profile = &release.profile;
+
+    require_started(profile, state)?;
+    refuse(being_deleted(change))?;
+    refuse(not_installed(change))?;
+
+    refuse(missing_storage_class(change))?;
+    refuse(other_volumes(change))?;
+    refuse(other_chart(release, state))?;
+    refuse(former_volumes(change))?;
+    refuse(service_taken(change))?;
+    if profile.has_pod_management_policy() {
+        refuse(back_to_ordered(change))?;
+    }
+
+    // The broker creates its first user on blank volumes only.
+    refuse(needs_profile_change(ErrorCode::Username, drift::username(&drift_input(change))))?;
+    refuse(unusable_password(change))?;
+
+    if change.operation == Operation::Install {
+        refuse(version_check::refused(change))?;
+    }
+    refuse(fewer_brokers_without_chart(change))?;
+    refuse(fewer_brokers_without_stateful_set(change))
+}
+
+/// Runs `check_local`, and then the checks that need the preview of the next revision and the
+/// brokers' answers.
+///
+/// # Errors
+/// As `check_local`.
+pub(super) fn check_all(change: &ReleaseChange<'_>) -> Result<()> {
+    check_local(change)?;
+
+    refuse(version_check::refused(change))?;
+    refuse(fatal_forecast(change))?;
+    refuse(recreate_statefulset::refused(change))?;
+    if recreate_statefulset::recreates(change) {
+        refuse(fewer_brokers_while_recreating(change))?;
+    } else {
+        refuse(back_to_ordered(change))?;
+    }
+
+    refuse(distribution::refused(change))?;
+    refuse(fewer_brokers_while_stopped(change))?;
+    if !distribution::tolerates_missing_brokers(change) && !change.removes_brokers() {
+        refuse(incomplete_cluster(change))?;
+        refuse(rollout_blocked_by_alarm(change))?;
+    }
+    Ok(())
+}
+
+fn refuse(refusal: Option<Failure>) -> Result<()> {
+    match refusal {
+        Some(failure) => Err(failure.into()),
+        None => Ok(()),
+    }
+}
+
+/// The input for differences that need no answer of a broker.
+pub(super) fn drift_input<'a>(change: &ReleaseChange<'a>) -> DriftInput<'a> {
+    let ReleaseChange { release, state, .. } = *change;
+    DriftInput { release, state, answers: Vec::new(), definitions: None }
+}
+
+/// Refuses a difference that no upgrade can remove.
+fn needs_profile_change(code: ErrorCode, difference: Option<Difference>) -> Option<Failure> {
+    let difference = difference?;
+    if !matches!(difference.remedy, Remedy::Profile(_)) {
+        return None;
+    }
+    Some(refusal(code, &difference.message).hint(difference.remedy.text()))
+}
+
+/// Refuses to change a RabbitmqCluster that is being deleted, because the change would be deleted
+/// with it.
+fn being_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
+    change.state.rabbitmq_cluster.as_ref()?.metadata.deletion_timestamp.as_ref()?;
+
+    let name = change.release.name();
+    let message = format!("RabbitmqCluster `{name}` is being deleted, and waits for the operator");
+    let failure = Failure::before_changes(ErrorKind::TimedOut, message)
+        .hint(operator::show_pods(&change.release.target).comment("then the same command again"))
+        .code(ErrorCode::Operator);
+    Some(failure)
+}
+
+fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let ReleaseChange { release, state, .. } = *change;
+    if change.operation == Operation::Install || state.release.is_present() {
+        return None;
+    }
+
+    let namespace = &release.target.namespace;
+    let message = format!("release `{}` not found in namespace `{namespace}`", release.name());
+    let mut install = mqctl!["install", release.profile.name];
+    if state.needs_adoption() {
+        install = install.args(["--adopt-objects"]);
+    }
+    Some(Failure::before_changes(ErrorKind::Mismatch, message).hint(install))
+}
+
+fn missing_storage_class(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let state = change.state;
+    if state.storage_class != Existence::Missing || !state.claims.is_empty() {
+        return None;
+    }
+
+    let desired = change.release.profile.storage.class.as_deref().unwrap_or_default();
+    let message = format!("`storage.class`: the cluster has no StorageClass `{desired}`");
+    let hint = match state.storage_classes.as_deref() {
+        None => {
+            Command::new(["kubectl", "get", "storageclasses"]).comment("mqctl could not list them")
+        }
+        Some([]) => "available: none".into(),
+        Some(classes) => text!["available: ", classes.join(", ")],
+    };
+    Some(refusal(ErrorCode::StorageClass, &message).hint(hint))
+}
+
+/// Refuses another size or StorageClass for the volumes that a deletion has kept, or those of a
+/// RabbitmqCluster that is adopted. An installation uses them again and changes neither.
+fn other_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let ReleaseChange { release, state, .. } = *change;
+    if state.stateful_set.is_some() && !state.needs_adoption() {
+        return None;
+    }
+
+    let input = drift_input(change);
+    let other_class = drift::storage_class(&input, None);
+    if let Some(failure) = needs_profile_change(ErrorCode::Volumes, other_class) {
+        return Some(failure);
+    }
+    let other_size = drift::storage(&input, None)?;
+    if matches!(other_size.remedy, Remedy::Profile(_)) {
+        return needs_profile_change(ErrorCode::Volumes, Some(other_size));
+    }
+
+    // The volumes can grow if their StorageClass allows it.
+    let claims: Vec<&str> = state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    let desired_size = release.profile.storage.size.as_str();
+    let resize = kubectl::resize_claims(&release.target, &claims, desired_size, false);
+    let live_size = other_size.found.unwrap_or_default();
+    let failure = refusal(ErrorCode::Volumes, &other_size.message)
+        .hint(Text::setting(format!("storage: {{size: {live_size}}}")).comment("in the profile"))
+        .hint(Command::new(["kubectl"]).args(&resize.command().args));
+    Some(failure)
+}
+
+/// Refuses a release that another chart has installed.
+pub(crate) fn other_chart(release: &Release, state: &ClusterState) -> Option<Failure> {
+    let Release { profile, target, .. } = release;
+    let chart = &state.release.get()?.chart;
+    if profile.uses_chart(chart) {
+        return None;
+    }
+
+    let message = format!("the release `{}` already exists with chart `{chart}`", release.name());
+    let failure = refusal(ErrorCode::ReleaseTaken, &message);
+
+    if !profile.uses_operator() && EmbeddedChart::from_title(chart).is_none() {
+        let import = mqctl!["init", "NAME", "--from-release", release.name()].args([
+            "--namespace",
+            target.namespace.as_str(),
+            "--chart",
+            "PATH",
+        ]);
+        let failure = failure.hint("set another `release` in the profile");
+        return Some(failure.hint(text!["or import it: ", import]));
+    }
+
+    let failure = failure.hint(profile_hint(chart));
+    if profile.chart.external().is_some() {
+        return Some(failure);
+    }
+    let new_chart = if profile.uses_operator() { "operator" } else { "builtin" };
+    let migrate = mqctl!["migrate", profile.name, "--chart", new_chart];
+    Some(failure.hint(migrate.comment("after that, to change the chart")))
+}
+
+/// Refuses to start empty brokers beside the data that a deletion has kept.
+fn former_volumes(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let claim = change.state.former_claims.first()?;
+    let name = &change.release.profile.name;
+
+    let message = format!(
+        "the brokers would start empty: their data is in `{claim}`, \
+         and this chart uses other volumes"
+    );
+    let restore =
+        text!["restore `chart` and `values` in the profile, then: ", mqctl!["install", name]];
+    let afterwards = text![
+        "after that, `",
+        mqctl!["migrate", name],
+        "` moves the data, and `",
+        mqctl!["delete", name, "--purge"],
+        "` deletes it"
+    ];
+    Some(refusal(ErrorCode::Volumes, &message).hint(restore).hint(afterwards))
+}
+
+/// Refuses a RabbitmqCluster whose Service the operator could not create. Helm checks only its own
+/// objects.
+fn service_taken(change: &ReleaseChange<'_>) -> Option<Failure> {
+    if !change.release.profile.uses_operator() || change.state.has_rabbitmq_cluster() {
+        return None;
+    }
+
+    let service = change.state.service_without_operator.as_ref()?;
+    let message = format!("`Service/{service}` already exists, and the operator needs that name");
+    Some(refusal(ErrorCode::Ownership, &message).hint("set another `release` in the profile"))
+}
+
+/// Refuses the policy `OrderedReady` for a StatefulSet that a recovery has made `Parallel`. If the
+/// chart has no value for the policy, the rendered objects have to be checked first.
+fn back_to_ordered(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let set = change.state.stateful_set.as_ref()?;
+    needs_profile_change(ErrorCode::Immutable, drift::policy(&drift_input(change), set))
+}
+
+/// Refuses a password that the chart would change on its way to the broker. This is only for new
+/// installations: an existing release with such a password stays usable.
+fn unusable_password(change: &ReleaseChange<'_>) -> Option<Failure> {
+    if change.state.has_existing_data() {
+        return None;
+    }
+
+    let failure = Failure::before_changes(ErrorKind::InvalidProfile, password_problem(change)?);
+    Some(failure.hint(
+        "remove it from the source and from the secrets file, and mqctl generates a password",
+    ))
+}
+
+/// The warning about an unusable password of an existing release, where it is not refused.
+pub(super) fn password_warning(change: &ReleaseChange<'_>) -> Option<Text> {
+    if !change.state.has_existing_data() {
+        return None;
+    }
+    password_problem(change).map(Text::from)
+}
+
+fn password_problem(change: &ReleaseChange<'_>) -> Option<String> {
+    let password = change.credentials.secrets.get(SecretKind::Password)?;
+    let problem = change.release.profile.password_problem(password)?;
+    Some(format!("`credentials.password`: {problem}"))
+}
+
+/// Refuses to remove brokers if another tool deploys the chart, because that tool would start them
+/// again.
+fn fewer_brokers_without_chart(change: &ReleaseChange<'_>) -> Option<Failure> {
+    if !change.removes_brokers() || !change.opt_ins.without_chart {
+        return None;
+    }
+
+    let set = change.state.stateful_set.as_ref()?;
+    let difference = drift::replicas(&drift_input(change), set)?;
+    let hint = Text::setting(format!("replicas: {}", set.replicas))
+        .comment("in the profile, to keep all brokers");
+    Some(refusal(ErrorCode::FewerNodes, &difference.message).hint(hint))
+}
+
+/// Refuses to start fewer brokers than the last revision had, if all are stopped. Only a running
+/// broker can hand over its queues and leave the cluster.
+fn fewer_brokers_while_stopped(change: &ReleaseChange<'_>) -> Option<Failure> {
+    if change.state.stateful_set.as_ref()?.replicas > 0 {
+        return None;
+    }
+
+    let fields = change.preview()?.changes.objects.iter().flat_map(|object| &object.fields);
+    let before = fields
+        .filter(|field| field.path == "spec.replicas")
+        .find_map(|field| field.from.as_ref()?.parse().ok())?;
+    fewer_brokers_than(before, &change.release.profile)
+}
+
+/// Refuses to create a StatefulSet for only some of the brokers. On the volumes of a deleted
+/// release, they would wait for the others forever. If the pods still run, Kubernetes would delete
+/// the others without a handover.
+fn fewer_brokers_without_stateful_set(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let ReleaseChange { release, state, .. } = *change;
+    if state.stateful_set.is_some() || state.claims.is_empty() {
+        return None;
+    }
+    if state.pods.is_empty() && state.manifest().is_none() {
+        return fewer_brokers_than(state.journal.size_before_shutdown?, &release.profile);
+    }
+
+    let before = state.size();
+    (before > release.profile.replicas).then(|| {
+        let message = format!(
+            "`{}` has {before} brokers, and none can leave while the StatefulSet is missing",
+            release.name()
+        );
+        scale_afterwards(&message, before)
+    })
+}
+
+/// The saved copy of the StatefulSet would still have the brokers that have left.
+fn fewer_brokers_while_recreating(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let before = change.state.stateful_set.as_ref()?.replicas;
+    let message = "this change recreates the StatefulSet, so it can't also remove brokers";
+    change.removes_brokers().then(|| scale_afterwards(message, before))
+}
+
+fn scale_afterwards(message: &str, brokers: u32) -> Failure {
+    let hint = Text::setting(format!("replicas: {brokers}"))
+        .comment("in the profile; lower the number afterwards");
+    refusal(ErrorCode::FewerNodes, message).hint(hint)
+}
+
+fn fewer_brokers_than(before: u32, profile: &Profile) -> Option<Failure> {
+    if before <= profile.replicas {
+        return None;
+    }
+
+    let message = format!(
+        "`{}` has {before} stopped brokers, and a broker must run to leave the cluster",
+        profile.release
+    );
+    let hint = Text::setting(format!("replicas: {before}"))
+        .comment("in the profile, to start them; lower the number afterwards");
+    Some(refusal(ErrorCode::FewerNodes, &message).hint(hint))
+}
+
+/// Refuses a change for which a lint warning predicts wrong credentials, or pods that do not
+/// restart although they have to.
+fn fatal_forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let fatal = change.forecast.iter().find(|warning| match warning.code {
+        ErrorCode::CredMismatch => true,
+        ErrorCode::ConfNotRolled => change.restarts(),
+        _ => false,
+    });
+
+    let LintWarning { code, subject, message, fix } = fatal?;
+    Some(refusal(*code, &format!("`{subject}`: {message}")).hint(fix))
+}
+
+/// Refuses an upgrade that restarts the brokers if one of them is missing. A rolling restart stops
+/// one broker at a time, and a second missing one is too many. An alarm prevents only a version
+/// step, because any other change may be its cure.
+fn incomplete_cluster(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let ReleaseChange { release, state, .. } = *change;
+    let size = state.stateful_set.as_ref()?.replicas as usize;
+
+    // A pod that a quota or a policy rejects does not exist. Kubernetes restarts no other pod
+    // before it is ready.
+    let lacks_pods = state.pods.len() < size;
+    // If pods cannot run as they are, the change is what repairs them.
+    let has_stuck_pods = state.pods.iter().any(BrokerPod::fails_to_start);
+    if !change.restarts() || lacks_pods || has_stuck_pods {
+        return None;
+    }
+
+    let mut expected =
+        ExpectedHealth { any_cookie: true, any_password: true, ..ExpectedHealth::of(release) };
+    expected.pods.truncate(size);
+    let is_version_step = state.is_other_series(&release.profile.image.tag);
+    let problem = change.answers().find_map(|(pod, answer)| match answer {
+        Ok(status) => {
+            let mut status = status.clone();
+            if !is_version_step {
+                status.alarms = None;
+            }
+            Some(expected.problem(pod, &status, &change.credentials.secrets)?.message)
+        }
+        Err(reason) => Some(format!("`{pod}` did not answer: {reason}")),
+    })?;
+
+    let message = format!("{problem}; a rolling upgrade needs all other brokers");
+    Some(refusal(ErrorCode::NotWhole, &message).hint(mqctl!["status", release.profile.name]))
+}
+
+/// Refuses a rollout that would never begin. The readiness probes of most charts fail during an
+/// alarm, and with the policy `OrderedReady` Kubernetes replaces no pod until all are ready.
+fn rollout_blocked_by_alarm(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let set = change.state.stateful_set.as_ref()?;
+    let alarm = change.statuses().find_map(|status| status.alarms.as_ref()?.first())?;
+    if !change.restarts()
+        || set.parallel
+        || set.all_ready()
+        || recreate_statefulset::recreates(change)
+    {
+        return None;
+    }
+
+    let profile = &change.release.profile;
+    let message = format!(
+        "{}; with the podManagementPolicy OrderedReady, Kubernetes replaces no pod until all are ready",
+        alarm::describe(alarm)
+    );
+    let recreate = mqctl!["upgrade", profile.name, "--recreate-statefulset"];
+    let failure = refusal(ErrorCode::NotWhole, &message)
+        .hint(Text::setting(profile.parallel_setting()).comment("in the profile"))
+        .hint(recreate.comment("after that; keeps pods and volumes"));
+    Some(failure)
+}

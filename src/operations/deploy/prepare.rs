@@ -1,0 +1,452 @@
+//! The way from a profile to a plan: observes the release, checks the secrets, previews the change
+//! and plans it.
+
+use std::path::Path;
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::change_preview::ChangePreview;
+use super::release_change::{Operation, OptIns, ReleaseChange};
+use super::steps::definitions::PendingDefinitions;
+use super::steps::{read_back, record_profile, recreate_statefulset, scale, secret_values};
+use super::{
+    network_policies, overview, planner, preconditions, prerequisites, references, scaling,
+    upgrade_path,
+};
+use crate::chart::lookup::LookupPolicy;
+use crate::context::Context;
+use crate::context::operation::OperationKind;
+use crate::definitions::{Definitions, DefinitionsFile};
+use crate::diagnosis::drift::{Difference, DriftInput, exposure};
+use crate::diagnosis::lint::{self, LintWarning};
+use crate::engine::{Impact, Overview, Plan, lease};
+use crate::error::exit_code::ExitCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::live::Live;
+use crate::live::credentials::{self, ResolvedCredentials, users};
+use crate::live::observe::permissions::{
+    EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS,
+    install_permissions,
+};
+use crate::live::observe::{StateQuery, require_can_change, require_permissions_for};
+use crate::live::preview::{chart_match, require_accepted};
+use crate::live::state::Existence;
+use crate::operations::backup::{move_volumes, schedule};
+use crate::operations::credentials::bindings::Bindings;
+use crate::operations::credentials::certificate;
+use crate::operations::definitions::export_first;
+use crate::operations::expose::open_users;
+use crate::operations::helm_release::pending;
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::tls_login::{self, TlsLogin};
+use crate::system::secret::{MIN_SECRET_LENGTH, SecretStore};
+use crate::system::timestamp::Timestamp;
+use crate::system::{git, sops};
+use crate::text::mqctl;
+use crate::ui::output;
+
+/// Each prerequisite removes its own cause, and only a handful exist. If more come up, one of them
+/// has had no effect.
+const MAX_PREREQUISITES: usize = 8;
+
+/// A plan, and the secrets that it needs.
+pub(crate) struct PreparedPlan {
+    pub(crate) plan: Plan,
+    pub(crate) found: ResolvedCredentials,
+    /// The plan is a prerequisite. The actual change can be planned only after it.
+    pub(crate) is_prerequisite: bool,
+    /// The release whose volumes the plan moves. If that fails, a broker must be started again.
+    moving: Option<Release>,
+}
+
+impl PreparedPlan {
+    fn prerequisite(plan: Plan, credentials: ResolvedCredentials) -> Self {
+        Self { plan, found: credentials, is_prerequisite: true, moving: None }
+    }
+}
+
+/// Runs each prerequisite with its own confirmation, and then plans again. The actual change runs
+/// last.
+pub(crate) fn run_with_prerequisites(
+    context: &Context,
+    prepare: impl Fn() -> Result<PreparedPlan>,
+) -> Result<ExitCode> {
+    let mut next = prepare()?;
+    let mut finished = 0;
+    while next.is_prerequisite && !context.globals.dry_run {
+        if finished == MAX_PREREQUISITES {
+            return Err(stuck_on_prerequisite(&next.plan).into());
+        }
+
+        let exit_code = context.run_secondary_plan(&next.plan, &mut next.found.secrets)?;
+        if exit_code != ExitCode::Success {
+            if let Some(release) = &next.moving {
+                move_volumes::clean_up(context, release);
+            }
+            return Ok(exit_code);
+        }
+
+        finished += 1;
+        next = prepare()?;
+    }
+
+    let plan_again = || Ok(prepare()?.plan);
+    context.run_renewable_plan(&next.plan, &mut next.found.secrets, Some(&plan_again))
+}
+
+fn stuck_on_prerequisite(plan: &Plan) -> Failure {
+    let message = format!(
+        "the change to `{}` was not applied, because a step before it keeps coming back: {}",
+        plan.target.release, plan.summary
+    );
+    let doctor = mqctl!["doctor", plan.profile_name()];
+    Failure::new(ErrorKind::Failed, message)
+        .hint(doctor.comment("another program may be undoing that step"))
+}
+
+/// Loads the profile, observes the release, checks the secrets, previews the change and plans it.
+/// `mqctl plan` passes no `operation`: an existing release is upgraded, a missing one is installed.
+pub(crate) fn prepare(
+    name: Option<&str>,
+    operation: Option<Operation>,
+    opt_ins: OptIns<'_>,
+    context: &Context,
+) -> Result<PreparedPlan> {
+    let release = context.load_with_policy(name, LookupPolicy::Always)?;
+    context.require_tools()?;
+    let local = read_local_credentials(context, &release.profile)?;
+
+    if operation == Some(Operation::Install)
+        && let Some(plan) =
+            prerequisites::operator(context, &release, "install", opt_ins.operator_manifest)?
+    {
+        return Ok(PreparedPlan::prerequisite(plan, local));
+    }
+    prepare_for(context, &release, local, operation, opt_ins)
+}
+
+/// Prepares the plan for a profile that may not exist as a file yet. `local` contains the secrets
+/// that are already known without the cluster.
+pub(crate) fn prepare_for(
+    context: &Context,
+    release: &Release,
+    local: ResolvedCredentials,
+    operation: Option<Operation>,
+    opt_ins: OptIns<'_>,
+) -> Result<PreparedPlan> {
+    let profile = &release.profile;
+    let mut state = read_to_change(context, release, operation.is_none(), opt_ins)?;
+    state.users = users::fetch(&context.tools, release, &state)?;
+
+    if state.journal.operation_kind() == Some(OperationKind::MoveVolumes) {
+        return Ok(PreparedPlan::prerequisite(move_volumes::settle(context, release)?, local));
+    }
+
+    // Helm must be able to work on the release, and an earlier version step must have ended.
+    if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
+        return Ok(PreparedPlan::prerequisite(plan, local));
+    }
+    pending::require_no_running_helm(release, &state, context.now())?;
+    if matches!(operation, Some(Operation::Upgrade { .. })) {
+        let timeout = context.timeout_or(profile.timeouts.boot);
+        if let Some(plan) = upgrade_path::await_rollout(release, &state, timeout) {
+            return Ok(PreparedPlan::prerequisite(plan, local));
+        }
+    }
+
+    let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
+    if matches!(
+        context.operation,
+        Some(OperationKind::Upgrade | OperationKind::RecreateStatefulSet)
+    ) && let Some(mut plan) = move_volumes::plan(context, release, &state)?
+    {
+        // The volumes must not move for an upgrade that mqctl would then refuse.
+        move_volumes::assume_moved(profile, &mut state);
+        let rest = plan_change(context, release, &state, credentials, operation, opt_ins)?;
+        if rest.is_prerequisite {
+            return Ok(rest);
+        }
+
+        let summary = format!("{}: {}", plan.command, plan.summary);
+        plan.notes.overview = rest.plan.notes.overview.map(|it| Overview { summary, ..it });
+        plan.notes.explanations.extend(rest.plan.notes.summary.map(|summary| ("then", summary)));
+        let moving = Some(release.clone());
+        return Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, rest.found) });
+    }
+    plan_change(context, release, &state, credentials, operation, opt_ins)
+}
+
+/// Previews the change and plans it. Each paragraph adds what it has learned to the input of the
+/// planner.
+pub(crate) fn plan_change(
+    context: &Context,
+    release: &Release,
+    state: &Live,
+    credentials: ResolvedCredentials,
+    operation: Option<Operation>,
+    opt_ins: OptIns<'_>,
+) -> Result<PreparedPlan> {
+    let release = &state.adapt(release);
+
+    // If the upgrade needs intermediate versions, the first of them gets all checks below.
+    let version_steps = if opt_ins.feature_flags {
+        upgrade_path::releases(release, state, opt_ins.intermediate_tags)?
+    } else {
+        Vec::new()
+    };
+    let (release, later) = version_steps.split_first().unwrap_or((release, &[]));
+    let Release { profile, target, .. } = release;
+
+    // Refuse at once what the profile and the state already rule out.
+    let mut change = ReleaseChange {
+        release,
+        later,
+        state,
+        credentials: &credentials,
+        chart: profile.chart_source(&context.cache()?),
+        timeout: context.timeout_or(profile.timeouts.boot),
+        address_timeout: context.timeout_or(exposure::LIMIT),
+        operation: operation.unwrap_or_else(|| Operation::for_state(state, opt_ins)),
+        opt_ins,
+        next: None,
+        import: None,
+        forecast: &[],
+        drift: &[],
+    };
+    preconditions::check_local(&change)?;
+    secret_values::require_all(&change)?;
+
+    // Ask the brokers for their queues if their number changes, and for their definitions.
+    let scaling = scaling::fetch_checked(context, &change)?;
+    let pending_definitions = PendingDefinitions::fetch(context, &change)?;
+    change.import = pending_definitions.import.as_ref();
+
+    // Helm renders the next revision. It may refuse because of objects that mqctl can adopt, so its
+    // error counts only after that check.
+    let definitions = DefinitionsFile::readable(profile);
+    let preview = ChangePreview::fetch(context, &change, operation.is_none(), definitions.as_ref());
+    if let Some(plan) = prerequisites::adoption(context, &change, &preview)? {
+        return Ok(PreparedPlan::prerequisite(plan, credentials));
+    }
+    let preview = preview?;
+    require_matching_chart(&change, &preview.objects)?;
+    require_new_objects_accepted(context, &change, &preview.objects)?;
+    change.next = preview.next.as_ref();
+
+    // Find the risks of the next revision, and the differences of the present one.
+    let forecast = find_risks(&change, &preview.objects);
+    let drift = find_drift(&change, definitions);
+    change.forecast = &forecast;
+    change.drift = &drift;
+
+    // Plan the change itself, then add the steps of the features around it.
+    let mut plan = planner::install(&change)?;
+    references::check(context, &mut plan, &change, &preview.objects)?;
+    pending_definitions.add_to(&mut plan);
+    add_tls_steps(context, &mut plan, &change)?;
+    if !change.awaits_chart() {
+        Bindings { tools: &context.tools, release, state }.add_to(&mut plan)?;
+        plan.steps.extend(schedule::apply(release, state, &preview.objects));
+        record_profile::add_to(&mut plan, release, state);
+    }
+    add_network_warnings(context, &mut plan, &change, &preview.objects)?;
+    scale::add_to(&mut plan, &change, scaling.as_ref())?;
+    read_back::add_to(&mut plan, &change);
+    plan.warnings.extend(release.rehearsal_warning());
+
+    // Only the complete plan shows whether it needs a backup, and which permissions.
+    if plan.impact() == Impact::Destructive {
+        export_first::unless_down(context, &mut plan, state, mqctl!["doctor", profile.name])?;
+    }
+    require_permissions_for(plan.ops(), state, target)?;
+
+    // Few upgrades need these permissions, so the first observation hasn't asked for them.
+    let mut further = Vec::new();
+    if recreate_statefulset::recreates(&change) && !opt_ins.recreate {
+        further.extend(RECREATE_PERMISSIONS);
+    }
+    if scaling.is_some() && change.removes_brokers() {
+        further.extend(STOP_PERMISSIONS);
+    }
+    if !further.is_empty() {
+        let state = Live::observe(&context.tools, &StateQuery::new(release, &further))?;
+        require_permissions_for(plan.ops(), &state, target)?;
+    }
+
+    plan.notes.profile_changes = overview::profile_changes(&change).unwrap_or_default();
+    if overview::is_wanted(context) {
+        plan.notes.overview = overview::fetch(context, &change, &plan);
+    }
+    Ok(PreparedPlan { plan, found: credentials, is_prerequisite: false, moving: None })
+}
+
+/// Reads the secrets that are known without the cluster, and warns if they are easy to get.
+pub(crate) fn read_local_credentials(
+    context: &Context,
+    profile: &Profile,
+) -> Result<ResolvedCredentials> {
+    let local = credentials::local(context, profile)?;
+
+    warn_if_tracked(context, &local.file);
+    for name in local.short() {
+        output::print_warning(format!(
+            "the {name} has fewer than {MIN_SECRET_LENGTH} characters: \
+             it can be guessed, for example from its fingerprint or from a masked log"
+        ));
+    }
+    Ok(local)
+}
+
+/// Warns if Git tracks the secrets file. Git runs only if the file is in a repository.
+fn warn_if_tracked(context: &Context, file: &Path) {
+    if git::folders_above(file).is_empty() || sops::is_encrypted(file) {
+        return;
+    }
+
+    let reply = context.tools.run(&git::tracked(file), &SecretStore::default());
+    if git::is_tracked(reply) == Some(true) {
+        output::print_warning(git::tracked_warning(file));
+        output::print_hint(git::untrack(file));
+    }
+}
+
+/// Reads the state of the release and checks that it can be changed. If the command only shows the
+/// plan (`is_plan`), it does not wait for other mqctl processes.
+pub(crate) fn read_to_change(
+    context: &Context,
+    release: &Release,
+    is_plan: bool,
+    opt_ins: OptIns<'_>,
+) -> Result<Live> {
+    let profile = &release.profile;
+    let mut permissions = install_permissions(profile);
+    if profile.expose.is_some() {
+        permissions.extend(EXPOSE_PERMISSIONS);
+    }
+    if opt_ins.recreate {
+        permissions.extend(RECREATE_PERMISSIONS);
+    }
+    if opt_ins.replaces_release {
+        permissions.extend(REBUILD_PERMISSIONS);
+    }
+
+    let storage_class = profile.storage.class.as_deref();
+    let query = StateQuery {
+        storage_class,
+        lists_leftovers: opt_ins.replaces_release,
+        ..StateQuery::new(release, &permissions)
+    };
+    let state = if is_plan {
+        Live::observe(&context.tools, &query)?
+    } else {
+        lease::observe_when_free(context, &query)?
+    };
+    lease::require_allowed(context, &state)?;
+
+    require_can_change(&state, &release.target)?;
+    certificate::planner::require_usable(release, &state, Timestamp(context.now().as_second()))?;
+    Ok(state)
+}
+
+fn require_matching_chart(change: &ReleaseChange<'_>, objects: &[Value]) -> Result<()> {
+    let ReleaseChange { release, state, .. } = *change;
+
+    // The API server's dry run and the forecast report a malformed StatefulSet.
+    let rendered = StatefulSet::find(objects, &release.names.stateful_set).ok().flatten();
+    let rendered_spec = rendered.as_ref().map(|set| &set.spec);
+    chart_match::require_match(release, state.stateful_set_spec(), rendered_spec)?;
+    Ok(())
+}
+
+/// Asks the API server whether it accepts the objects of a first installation or of a rebuild.
+fn require_new_objects_accepted(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    objects: &[Value],
+) -> Result<()> {
+    let state = change.state;
+    let target = &change.release.target;
+    let namespace = match change.opt_ins.replaces_release {
+        // The old objects still exist and use up the quota, so the check runs in the namespace
+        // `default`.
+        true if target.namespace != "default" => Existence::Missing,
+        false if state.release.is_missing() && state.stateful_set.is_none() => state.namespace,
+        _ => return Ok(()),
+    };
+
+    require_accepted(&context.tools, target, namespace, objects)
+}
+
+fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<LintWarning> {
+    let ReleaseChange { release, state, .. } = *change;
+    let profile = &release.profile;
+
+    // Without values, the built-in chart has no risks to report.
+    let is_default_installation =
+        profile.uses_embedded_chart() && profile.values.is_empty() && state.release.is_missing();
+    let risks =
+        if is_default_installation { Vec::new() } else { lint::of_profile(release, objects) };
+    lint::beside(risks, state, release)
+}
+
+/// The differences between the profile and the release, including those that the brokers report.
+fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> Vec<Difference> {
+    let ReleaseChange { release, state, .. } = *change;
+    let answers = change
+        .answers()
+        .filter_map(|(pod, answer)| Some((pod.as_str(), answer.as_ref().ok()?)))
+        .collect();
+
+    DriftInput { release, state, answers, definitions }.differences()
+}
+
+/// Adds the steps for a generated certificate, and ends the plan with a login over TLS.
+fn add_tls_steps(context: &Context, plan: &mut Plan, change: &ReleaseChange<'_>) -> Result<()> {
+    let Release { profile, target, names } = change.release;
+    let now = Timestamp(context.now().as_second());
+    certificate::planner::add_to(plan, change.release, change.state, now)?;
+
+    if change.awaits_chart() {
+        return Ok(());
+    }
+    let Some(secret) = profile.tls_secret() else { return Ok(()) };
+
+    // An empty plan gets the login only if a broker refuses it now, so that a second run does not
+    // hide the failure of the first.
+    if plan.steps.is_empty() {
+        let login = tls_login::command(target, &names.pods[0], &profile.credentials.username);
+        let reply = context.tools.run(&login, &change.credentials.secrets)?;
+        if !matches!(tls_login::parse(&reply), TlsLogin::Failed(_)) {
+            return Ok(());
+        }
+    }
+
+    plan.steps.push(certificate::planner::log_in(profile, secret, names.pods.clone()));
+    Ok(())
+}
+
+/// Warns if the change may let more clients reach the brokers.
+///
+/// # Errors
+/// The change exposes brokers that have a user with a guessable password.
+fn add_network_warnings(
+    context: &Context,
+    plan: &mut Plan,
+    change: &ReleaseChange<'_>,
+    objects: &[Value],
+) -> Result<()> {
+    let ReleaseChange { release, state, .. } = *change;
+    let is_exposed_by_chart = objects.iter().any(|object| {
+        object["kind"] == "Service"
+            && matches!(object["spec"]["type"].as_str(), Some("NodePort" | "LoadBalancer"))
+    });
+    let adds_external_service = release.profile.expose.is_some() && state.external.is_none();
+
+    if state.stateful_set.is_some() && (is_exposed_by_chart || adds_external_service) {
+        plan.warnings.extend(open_users::refuse(context, release, state, &[])?);
+    }
+    plan.warnings.extend(network_policies::warning(context, change)?);
+    Ok(())
+}

@@ -1,0 +1,172 @@
+//! The plans that must run before a change can be planned: the installation of the operator, the
+//! repair of Helm's release record, and the adoption of existing objects.
+
+use anyhow::Result;
+use serde_json::Value;
+
+use super::change_preview::{self, ChangePreview};
+use super::release_change::{OptIns, ReleaseChange};
+use super::steps::adopt_objects;
+use crate::context::Context;
+use crate::engine::{self, Plan};
+use crate::error::{ErrorKind, Failure};
+use crate::helm;
+use crate::helm::manifest_diff::{ChangeKind, object_name};
+use crate::kube::kubectl;
+use crate::kube::operator::{self, MANIFEST};
+use crate::live::ownership;
+use crate::live::state::{ClusterState, Existence, helm_records};
+use crate::operations::helm_release::repair_record;
+use crate::profile::Release;
+use crate::system::secret::SecretStore;
+
+/// Plans to install the operator, if the release needs it and the user may consent. `manifest` is
+/// the value of `--install-operator`. Without a plan, the next read of the release reports a
+/// missing operator.
+pub(crate) fn operator(
+    context: &Context,
+    release: &Release,
+    command_name: &'static str,
+    manifest: Option<&str>,
+) -> Result<Option<Plan>> {
+    let target = &release.target;
+    if !target.has_operator || !context.allows(manifest.is_some()) {
+        return Ok(None);
+    }
+
+    let calls =
+        [kubectl::get(target, &[operator::object(target)]), operator::list_deployments(target)];
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+    let lacks_resource_type = operator::is_missing(&replies[0].stderr);
+
+    // An interrupted installation may lack the Deployment. Other installers may label it
+    // differently, so only the flag makes that a reason to install.
+    let lacks_deployment = manifest.is_some()
+        && kubectl::is_whole_list(&replies[1])
+        && kubectl::items(&replies[1]).is_empty();
+    if !lacks_resource_type && !lacks_deployment {
+        return Ok(None);
+    }
+
+    let manifest = manifest.unwrap_or(MANIFEST);
+    let (manifest, pinned) = match manifest.split_once(operator::CHECKSUM_PREFIX) {
+        Some((place, checksum)) => (place, Some(checksum)),
+        None => (manifest, None),
+    };
+    let objects = fetch_manifest(context, release, manifest)?;
+    if let Some(pinned) = pinned {
+        require_checksum(manifest, &objects, pinned)?;
+    }
+
+    let timeout = context.timeout_or(release.profile.timeouts.install);
+    Ok(Some(engine::operator::install(release, command_name, manifest, &objects, timeout)))
+}
+
+/// Plans to repair a release record that Helm cannot use.
+///
+/// # Errors
+/// The record needs the repair, and the user has not allowed it.
+pub(crate) fn repair(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    opt_ins: OptIns<'_>,
+) -> Result<Option<Plan>> {
+    if state.release.is_missing() {
+        return Ok(None);
+    }
+
+    let records = helm_records::fetch(&context.tools, release)?;
+    match repair_record::refusal(release, &records, "upgrade") {
+        None => Ok(None),
+        Some(_) if opt_ins.repair_record => Ok(Some(repair_record::plan(release, state, &records))),
+        Some(refusal) => Err(refusal.into()),
+    }
+}
+
+/// Plans to adopt existing objects that Helm would refuse to import. Before the first installation
+/// it checks all objects of the chart, later only the new ones.
+///
+/// # Errors
+/// Such objects exist, and mqctl cannot or may not adopt them.
+pub(super) fn adoption(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    preview: &Result<ChangePreview>,
+) -> Result<Option<Plan>> {
+    let ReleaseChange { release, state, .. } = *change;
+    let objects = match preview {
+        Ok(preview) => new_objects(state, preview),
+        Err(error) if helm::is_about_ownership(error) => {
+            change_preview::render_offline(context, change)?
+        }
+        Err(_) => return Ok(None),
+    };
+
+    let conflicts = ownership::fetch_conflicts(&context.tools, &release.target, &objects)?;
+    let command_name = change.operation.command_name();
+    match adopt_objects::refusal(&release.profile, command_name, &conflicts) {
+        None => Ok(None),
+        Some(_) if change.opt_ins.adopt && adopt_objects::can_adopt(&conflicts) => {
+            Ok(Some(adopt_objects::plan(release, state, command_name, &conflicts)))
+        }
+        Some(refusal) => Err(refusal.into()),
+    }
+}
+
+/// Fetches the objects in the operator's manifest, which is a file or a URL.
+fn fetch_manifest(context: &Context, release: &Release, manifest: &str) -> Result<Vec<Value>> {
+    let hint = "download and check the manifest, then pass --install-operator=FILE";
+
+    // kubectl takes a list with commas, so a URL may begin anywhere.
+    if manifest.to_lowercase().contains("http://") {
+        let message = format!(
+            "`{manifest}` is not encrypted, so the network could change what mqctl installs"
+        );
+        return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
+    }
+
+    let read = operator::read_manifest(&release.target, manifest);
+    let reply = context.tools.run(&read, &SecretStore::default())?;
+    context.stop_if_interrupted()?;
+    if !kubectl::is_whole_list(&reply) {
+        let reason = kubectl::last_error_line(&reply);
+        let message = format!("cannot read the operator's manifest `{manifest}`: {reason}");
+        return Err(Failure::before_changes(ErrorKind::Unreachable, message).hint(hint).into());
+    }
+    Ok(kubectl::items(&reply))
+}
+
+fn require_checksum(manifest: &str, objects: &[Value], pinned: &str) -> Result<(), Failure> {
+    let actual = operator::checksum(objects);
+    if actual == pinned {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the objects in the operator's manifest `{manifest}` have the checksum `{actual}`, not \
+         `{pinned}`"
+    );
+    let hint = "find out why the manifest has changed before you install it";
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
+}
+
+/// The objects that the change creates, and that may exist already.
+fn new_objects(state: &ClusterState, preview: &ChangePreview) -> Vec<Value> {
+    let Some(upgrade) = preview.next.as_ref().and_then(|next| next.preview.as_ref()) else {
+        // Without a release, all objects are new. But none can exist in a missing namespace.
+        if state.release.is_missing() && state.namespace != Existence::Missing {
+            return preview.objects.clone();
+        }
+        return Vec::new();
+    };
+
+    let mut objects = preview.objects.clone();
+    objects.retain(|object| {
+        let name = object_name(object);
+        let mut changes = upgrade.changes.objects.iter();
+        changes.any(|change| change.what == ChangeKind::Created && change.object == name)
+    });
+    objects
+}

@@ -1,0 +1,216 @@
+//! The input that the planners of installations and upgrades share.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use serde_json::Value;
+
+use crate::definitions::Import;
+use crate::diagnosis::drift::Difference;
+use crate::diagnosis::drift::exposure::ExposeInput;
+use crate::diagnosis::lint::LintWarning;
+use crate::helm::ChartSource;
+use crate::live::Live;
+use crate::live::credentials::ResolvedCredentials;
+use crate::live::preview::UpgradePreview;
+use crate::live::preview::render::chart_values;
+use crate::live::state::ClusterState;
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::BrokerStatus;
+use crate::system::secret::SecretKind;
+
+/// The input of the planners.
+pub struct ReleaseChange<'a> {
+    /// The release as the profile wants it.
+    pub release: &'a Release,
+    /// The following version steps, if `release` has an intermediate version of RabbitMQ.
+    pub later: &'a [Release],
+    /// The release as it is.
+    pub state: &'a Live,
+    pub credentials: &'a ResolvedCredentials,
+    /// The chart, as it is passed to Helm.
+    pub chart: ChartSource,
+    /// The time limit for the boot.
+    pub timeout: Duration,
+    /// The time limit for the external address.
+    pub address_timeout: Duration,
+    pub operation: Operation,
+    pub opt_ins: OptIns<'a>,
+
+    /// The next revision and the brokers' answers. `None` if the release does not exist yet, or
+    /// before they have been read.
+    pub next: Option<&'a NextRevision>,
+    /// Definitions to import: all of them before the first boot is recorded, and later only what
+    /// the brokers lack.
+    pub import: Option<&'a Import>,
+    /// Lint warnings for the objects that Helm has rendered.
+    pub forecast: &'a [LintWarning],
+    /// Differences between the release and the profile.
+    pub drift: &'a [Difference],
+}
+
+/// The command that the plan is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
+pub enum Operation {
+    Install,
+    Upgrade {
+        /// Whether to enable all stable feature flags after the upgrade.
+        enable_feature_flags: bool,
+    },
+}
+
+/// Actions that mqctl refuses unless the user allows them by a flag.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
+pub struct OptIns<'a> {
+    /// Repair a Helm release record that names a removed Kubernetes API.
+    pub repair_record: bool,
+    /// Recreate the StatefulSet to change immutable fields. Its pods keep running.
+    pub recreate: bool,
+    /// Adopt existing objects that Helm does not manage yet.
+    pub adopt: bool,
+    /// Leave the chart to another tool, and do only the other steps.
+    pub without_chart: bool,
+    /// Enable the feature flags that a version step needs. This also allows intermediate versions.
+    pub feature_flags: bool,
+    /// Also enable the other stable feature flags at the end.
+    pub all_feature_flags: bool,
+    /// Give each quorum queue and stream a member on each broker, even if the number of brokers
+    /// stays.
+    pub scale: bool,
+    /// The release still exists, although the state lacks it: a rebuild deletes it before the
+    /// installation.
+    pub replaces_release: bool,
+    /// Delete the definitions that the file of the profile lacks.
+    pub prune: bool,
+    /// The manifest from which to install a missing operator.
+    pub operator_manifest: Option<&'a str>,
+    /// The image tags that the user has chosen for intermediate versions.
+    pub intermediate_tags: &'a [String],
+}
+
+/// The next revision, and what the brokers report before it.
+#[derive(Debug, Default)]
+pub struct NextRevision {
+    /// `None` if nothing would change, or if Helm cannot compare the revisions, as after an
+    /// interrupted upgrade.
+    pub preview: Option<UpgradePreview>,
+    /// The answer of each running broker by pod name, or why it did not answer.
+    pub answers: Vec<(String, Result<BrokerStatus, String>)>,
+    /// The API server's reason why the volumes cannot grow.
+    pub cannot_grow: Option<String>,
+    /// The chart's own Secrets that applications read, each with one such object, such as
+    /// `Deployment/shop`.
+    pub read_by_others: Vec<(String, String)>,
+    /// The file that the definitions are saved to.
+    pub backup: PathBuf,
+}
+
+impl Operation {
+    /// An upgrade if the release exists, and an installation otherwise.
+    pub(super) fn for_state(state: &ClusterState, opt_ins: OptIns<'_>) -> Self {
+        if state.release.is_present() {
+            Self::Upgrade { enable_feature_flags: opt_ins.all_feature_flags }
+        } else {
+            Self::Install
+        }
+    }
+
+    pub(super) fn command_name(self) -> &'static str {
+        self.into()
+    }
+
+    pub(super) fn enables_flags(self) -> bool {
+        self == Self::Upgrade { enable_feature_flags: true }
+    }
+}
+
+impl ReleaseChange<'_> {
+    /// The profile with the version that runs after the last step.
+    pub(crate) fn final_profile(&self) -> &Profile {
+        &self.later.last().unwrap_or(self.release).profile
+    }
+
+    /// The values for the chart. They depend on the existing StatefulSet.
+    pub(super) fn values(&self) -> Value {
+        chart_values(&self.release.profile, self.state)
+    }
+
+    pub(super) fn preview(&self) -> Option<&UpgradePreview> {
+        self.next?.preview.as_ref()
+    }
+
+    /// The input for the external Service, if the profile wants one.
+    pub(super) fn expose_input(&self) -> Option<ExposeInput<'_>> {
+        Some(ExposeInput {
+            release: self.release,
+            state: self.state,
+            exposure: self.release.profile.expose.as_ref()?,
+            timeout: self.address_timeout,
+        })
+    }
+
+    /// Each pod that was asked, with the answer of its broker or the reason why it gave none.
+    pub(super) fn answers(&self) -> impl Iterator<Item = &(String, Result<BrokerStatus, String>)> {
+        self.next.into_iter().flat_map(|next| &next.answers)
+    }
+
+    /// The status of each broker that has answered.
+    pub(super) fn statuses(&self) -> impl Iterator<Item = &BrokerStatus> {
+        self.answers().filter_map(|(_, answer)| answer.as_ref().ok())
+    }
+
+    pub(super) fn status_of(&self, pod: &str) -> Option<&BrokerStatus> {
+        let (_, answer) = self.answers().find(|(name, _)| name == pod)?;
+        answer.as_ref().ok()
+    }
+
+    /// Whether mqctl's Secret has all credentials under all keys, and records the image tag of the
+    /// profile.
+    pub(super) fn has_complete_secret(&self) -> bool {
+        let profile = &self.release.profile;
+        let annotations = &self.state.secret_annotations;
+
+        self.credentials.in_cluster
+            && annotations.tag.as_ref() == Some(&profile.image.tag)
+            && annotations.has_keys(profile.secret_keys())
+    }
+
+    /// Whether mqctl's Secret records that this image has booted on the volumes.
+    pub(super) fn is_boot_recorded(&self) -> bool {
+        self.state.secret_annotations.booted.as_ref() == Some(&self.release.profile.image.tag)
+    }
+
+    /// Whether there is a new password that no broker has yet, because it was stored while none
+    /// ran.
+    pub(super) fn has_pending_password(&self) -> bool {
+        self.credentials.secrets.get(SecretKind::NextPassword).is_some()
+    }
+
+    /// Whether another tool deploys the chart, and has not done so yet.
+    pub(super) fn awaits_chart(&self) -> bool {
+        self.opt_ins.without_chart && self.state.stateful_set.is_none()
+    }
+
+    /// Whether the change replaces every pod.
+    pub(super) fn restarts(&self) -> bool {
+        match self.preview() {
+            Some(preview) => preview.changes.restarts_pods,
+            None => self.state.is_other_series(&self.release.profile.image.tag),
+        }
+    }
+
+    /// Whether the StatefulSet has another number of replicas than the profile, for example after
+    /// an interrupted deletion or a manual scaling.
+    pub(super) fn changes_replicas(&self) -> bool {
+        let desired = self.release.profile.replicas;
+        self.state.stateful_set.as_ref().is_some_and(|set| set.replicas != desired)
+    }
+
+    pub(super) fn removes_brokers(&self) -> bool {
+        let desired = self.release.profile.replicas;
+        self.state.stateful_set.as_ref().is_some_and(|set| set.replicas > desired)
+    }
+}

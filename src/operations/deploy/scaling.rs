@@ -1,0 +1,37 @@
+//! Reads what a change of the number of brokers needs: all queues, and their messages.
+
+use anyhow::Result;
+
+use super::release_change::ReleaseChange;
+use super::steps::scale::{self, ScaleInput};
+use crate::context::Context;
+use crate::live::queues::fetch_queues;
+use crate::operations::definitions::backup;
+use crate::rabbitmq::inventory;
+use crate::system::secret::SecretStore;
+
+/// Fetches the queues if the number of brokers changes.
+///
+/// # Errors
+/// The cluster is not ready for the change.
+pub(super) fn fetch_checked<'a>(
+    context: &Context,
+    change: &ReleaseChange<'a>,
+) -> Result<Option<ScaleInput<'a>>> {
+    let Some(live) = scale::live_replicas(change) else { return Ok(None) };
+    let release = change.release;
+    let state = change.state;
+
+    let queues = fetch_queues(context, release, state.ready().next())?;
+    let inventory = if change.removes_brokers() {
+        let query = inventory::query(&release.target, &release.names.pods[0]);
+        inventory::read(&context.tools.run(&query, &SecretStore::default())?)
+    } else {
+        None
+    };
+    let backup = backup::file(context, &release.target)?;
+
+    let input = ScaleInput { release, live, state, queues, inventory, backup };
+    scale::check(change, &input)?;
+    Ok(Some(input))
+}

@@ -1,0 +1,104 @@
+//! Finds what `install`, `plan` and `upgrade` must do so that the brokers have the definitions of
+//! the profile.
+
+use anyhow::{Result, anyhow};
+
+use crate::context::Context;
+use crate::definitions::{CheckedDefinitions, DefinitionsFile, Import};
+use crate::engine::Plan;
+use crate::live::refusals::require_ready_pod;
+use crate::operations::definitions::backup;
+use crate::operations::definitions::compare::{compare, fetch_pruning};
+use crate::operations::definitions::prune::Pruning;
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::text::Text;
+
+#[derive(Default)]
+pub(crate) struct PendingDefinitions {
+    /// All definitions before the first boot, and afterwards only those that are missing or
+    /// different.
+    pub(crate) import: Option<Import>,
+    pruning: Option<Pruning>,
+    warnings: Vec<String>,
+}
+
+impl PendingDefinitions {
+    /// # Errors
+    /// The file has mistakes, or `--prune` is not possible. Without `--prune`, brokers that do not
+    /// answer cause only a warning, because the upgrade may repair them.
+    pub(crate) fn fetch(context: &Context, change: &ReleaseChange<'_>) -> Result<Self> {
+        let profile = change.final_profile();
+        let target = &change.release.target;
+        let prunes = change.opt_ins.prune;
+        if profile.definitions.is_none() && !prunes {
+            return Ok(Self::default());
+        }
+
+        let checked =
+            DefinitionsFile::new(crate::operations::definitions::profile_file(profile)?, profile)
+                .examine(profile)?;
+        if change.state.secret_annotations.booted.is_none() {
+            return Self::first_import(context, change, checked);
+        }
+        if prunes {
+            if let Some(failure) = checked.failure() {
+                return Err(failure.into());
+            }
+            require_ready_pod(profile, change.state)?;
+        }
+
+        let export = match change.state.ready().next() {
+            Some(pod) => backup::fetch(context, target, pod).map(|exported| (pod, exported)),
+            None => Err(anyhow!("no broker is ready")),
+        };
+        let (pod, exported) = match export {
+            Ok(export) => export,
+            Err(error) if prunes || context.interrupted() => return Err(error),
+            Err(error) => {
+                let warning = format!("`definitions` was not compared with the brokers: {error:#}");
+                return Ok(Self { warnings: vec![warning], ..Self::default() });
+            }
+        };
+
+        let diff = compare(context, target, pod, &checked.content, &exported)?;
+        let surplus = if prunes { checked.content.surplus(&exported, profile) } else { Vec::new() };
+        let pruning = fetch_pruning(context, target, pod, surplus, &checked.content, &exported)?;
+        let warnings = diff.warnings();
+        Ok(Self { import: checked.import_only(diff)?, pruning, warnings })
+    }
+
+    /// Imports the whole file. The brokers may have messages and clients all the same: those of a
+    /// release that mqctl has taken over, or of volumes from an earlier installation.
+    fn first_import(
+        context: &Context,
+        change: &ReleaseChange<'_>,
+        checked: CheckedDefinitions,
+    ) -> Result<Self> {
+        let state = change.state;
+        let target = &change.release.target;
+        let exported = state.ready().next().map(|pod| (pod, backup::fetch(context, target, pod)));
+        context.stop_if_interrupted()?;
+
+        let (import, warnings) = match exported {
+            Some((pod, Ok(exported))) => {
+                let diff = compare(context, target, pod, &checked.content, &exported)?;
+                (Import { harm: diff.harm(), ..checked.import()? }, diff.harm_warnings())
+            }
+            // The volumes are new, or belong to a first installation that was interrupted before
+            // its boot.
+            None if !state.has_existing_data() || state.release.is_present() => {
+                (checked.import()?, Vec::new())
+            }
+            _ => (checked.import_into_unknown()?, Vec::new()),
+        };
+        Ok(Self { import: Some(import), pruning: None, warnings })
+    }
+
+    /// Adds the deletion and the warnings. The import is part of the plan already.
+    pub(crate) fn add_to(&self, plan: &mut Plan) {
+        plan.warnings.extend(self.warnings.iter().map(Text::from));
+        if let Some(pruning) = &self.pruning {
+            pruning.add_to(plan);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Changes TLS between brokers with a full shutdown. A broker with TLS cannot connect to one
+//! without it, or to one with another certificate authority, so a rolling update would split the
+//! cluster.
+
+use super::recreate_statefulset;
+use crate::engine::Step;
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::live::refusals::refusal;
+use crate::operations::brokers::shutdown::{self, Shutdown};
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::text::Text;
+
+/// The variable that the built-in chart gives its start gate with `tls.betweenNodes`.
+const PEER_NAME: &str = "MQCTL_TLS_PEER_NAME";
+
+pub(crate) fn needs_shutdown(change: &ReleaseChange<'_>) -> bool {
+    let profile = &change.release.profile;
+    let Some(pod) = change.state.pod_spec() else { return false };
+    if profile.replicas <= 1 {
+        return false;
+    }
+
+    let is_encrypted =
+        pod.all_containers().any(|container| container.variable(PEER_NAME).is_some());
+    match profile.tls_secret() {
+        Some(secret) if profile.has_tls_between_nodes() => {
+            !is_encrypted || !pod.uses_secret(secret)
+        }
+        _ => is_encrypted,
+    }
+}
+
+/// Whether the shutdown may go on although brokers are missing.
+pub(crate) fn tolerates_missing_brokers(change: &ReleaseChange<'_>) -> bool {
+    let was_interrupted = change.state.pods.iter().any(|pod| pod.full_stop_announced);
+    let serves_clients = change.state.ready().next().is_some();
+    needs_shutdown(change) && (was_interrupted || !serves_clients)
+}
+
+/// Refuses a shutdown that comes with a change that needs running brokers.
+pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
+    if !needs_shutdown(change) {
+        return None;
+    }
+
+    let changes_series = change.state.is_other_series(&change.final_profile().image.tag);
+    if changes_series || recreate_statefulset::recreates(change) {
+        let message = "a change of TLS between brokers stops them all, \
+                       but a new version or size needs running brokers";
+        let hint = "change `tls` in an upgrade of its own";
+        return Some(refusal(ErrorCode::NotWhole, message).hint(hint));
+    }
+    None
+}
+
+/// The steps before Helm.
+///
+/// # Errors
+/// Kubernetes would delete the volumes.
+pub(crate) fn shut_down(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
+    if !needs_shutdown(change) {
+        return Ok(Vec::new());
+    }
+
+    let mut steps = shutdown::shut_down(change.state, &Shutdown::Redeploy)?;
+    steps[0].warnings.push(Text::from(
+        "TLS between brokers changes: \
+         all brokers stop and start again, and clients cannot connect meanwhile",
+    ));
+    Ok(steps)
+}

@@ -1,0 +1,163 @@
+//! The last step of an installation or an upgrade, which compares the release with its profile by
+//! the same rules as `plan` and `status`.
+
+use std::iter::zip;
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::chart::ResourceNames;
+use crate::diagnosis::drift::{Difference, DriftInput};
+use crate::engine::execution::{Execution, timed_out};
+use crate::engine::{Plan, Step, StepId, Task, wait};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::profile::Release;
+use crate::rabbitmq::{self, BrokerStatus, StatusQuery};
+use crate::system::secret::SecretStore;
+use crate::text::Text;
+
+pub(crate) const STEP: StepId = StepId("compare with the profile");
+
+/// The time limit for the answers of brokers that have just passed the health check.
+const ANSWER_LIMIT: Duration = Duration::from_secs(60);
+
+/// Ends the plan with the comparison. A plan without steps gets it only if something differs now,
+/// so that a second run does not hide the failure of the first.
+pub(crate) fn add_to(plan: &mut Plan, change: &ReleaseChange<'_>) {
+    let differs = change.drift.iter().any(Difference::fails_upgrade);
+    if change.awaits_chart() || (plan.steps.is_empty() && !differs) {
+        return;
+    }
+
+    let release = change.later.last().unwrap_or(change.release).clone();
+    let step =
+        Step::reads("compare with profile", "version, settings, plugins, volume size and address")
+            .id(STEP)
+            .action(CompareWithProfile { release })
+            .done("the release matches the profile");
+    plan.steps.push(step);
+}
+
+/// Checks that the brokers, volumes and Services have what the profile names.
+///
+/// It fails with exit code 78 if the release differs from the profile. The code is 75 if a broker
+/// does not answer, or if a volume or an address is still pending at the time limit.
+#[derive(Debug)]
+struct CompareWithProfile {
+    release: Release,
+}
+
+impl Task for CompareWithProfile {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let release = &self.release;
+        let state = wait_for_objects(run, release)?;
+        let statuses = ask_brokers(run, release)?;
+
+        let answers = release.names.pods.iter().map(String::as_str).zip(&statuses).collect();
+        let differences = DriftInput { release, state: &state, answers, definitions: None }.unmet();
+        if !differences.is_empty() {
+            return Err(mismatch(release, &differences).into());
+        }
+
+        let has_settings = release.profile.broker_settings().has_settings();
+        if has_settings && statuses.iter().any(|status| status.differing_settings.is_none()) {
+            run.done_message =
+                Some("compared with the profile, except for the settings".to_owned());
+            run.progress.message("warning: the brokers did not report their settings");
+        }
+        Ok(())
+    }
+}
+
+/// Reads the objects until no controller has work left on them: volumes grow, and load balancers
+/// get their addresses, some time after the request.
+fn wait_for_objects(run: &Execution<'_>, release: &Release) -> Result<ClusterState> {
+    let names = &release.names;
+    let services = names.services.iter().chain([&names.external_service]);
+    let mut wanted = vec![format!("statefulset/{}", names.stateful_set)];
+    wanted.extend(services.map(|name| format!("service/{name}")));
+    wanted.extend(names.pods.iter().map(|name| format!("pod/{name}")));
+    wanted.extend(names.claims.iter().map(|name| format!("persistentvolumeclaim/{name}")));
+    let get = kubectl::get(&release.target, &wanted);
+
+    let mut last_state = None;
+    let mut last_pending = None;
+    wait::poll(run, run.plan.timeout, || {
+        let Some(objects) = wait::fetch_objects(run, &get)? else { return Ok(None) };
+        let state = ClusterState::from_objects(&objects, names)?;
+        // An empty answer has no differences either.
+        if state.stateful_set.is_none() {
+            return Ok(Some(false));
+        }
+
+        let unmet =
+            DriftInput { release, state: &state, answers: Vec::new(), definitions: None }.unmet();
+        let pending =
+            unmet.into_iter().find(Difference::is_pending).map(|difference| difference.message);
+        if pending != last_pending
+            && let Some(message) = &pending
+        {
+            run.progress.message(&format!("waiting: {message}"));
+        }
+
+        last_state = Some(state);
+        last_pending = pending;
+        Ok(Some(last_pending.is_none()))
+    })?;
+
+    last_state.ok_or_else(|| timed_out("mqctl could not read the objects of the release").into())
+}
+
+/// Returns the status of each broker, in the order of the pods.
+fn ask_brokers(run: &Execution<'_>, release: &Release) -> Result<Vec<BrokerStatus>> {
+    let Release { profile, target, names } = release;
+
+    // The login is tested already, so the query needs no password.
+    let no_secrets = SecretStore::default();
+    let pods = names.pods.iter().map(String::as_str);
+    let query = StatusQuery::default().comparing(profile.broker_settings());
+    let calls = query.commands(target, pods, &profile.credentials.username, &no_secrets);
+
+    let mut statuses = Err(String::new());
+    wait::poll(run, ANSWER_LIMIT.min(run.plan.timeout), || {
+        let replies = run.context.tools.run_all(&calls, &no_secrets);
+        let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+
+        statuses = zip(&names.pods, &replies)
+            .map(|(pod, reply)| match rabbitmq::read(reply) {
+                Ok(status) if status.running == Some(true) => Ok(status),
+                Ok(_) => Err(format!("`{pod}` has not booted")),
+                Err(reason) => Err(format!("`{pod}` did not answer: {reason}")),
+            })
+            .collect();
+        Ok(Some(statuses.is_ok()))
+    })?;
+
+    statuses.map_err(|reason| timed_out(reason).into())
+}
+
+fn mismatch(release: &Release, differences: &[Difference]) -> Failure {
+    let messages: Vec<&str> =
+        differences.iter().map(|difference| difference.message.as_str()).collect();
+    let message = format!("`{}` differs from its profile: {}", release.name(), messages.join("; "));
+    let kind = if differences.iter().all(Difference::is_pending) {
+        ErrorKind::TimedOut
+    } else {
+        ErrorKind::Mismatch
+    };
+
+    let mut hints: Vec<Text> =
+        differences.iter().map(|difference| difference.remedy.text()).collect();
+    hints.dedup();
+    hints.truncate(2);
+    Failure { hints, ..Failure::new(kind, message) }
+}

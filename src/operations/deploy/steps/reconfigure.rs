@@ -1,0 +1,141 @@
+//! Restarts the brokers for a changed configuration, if the chart does not.
+//!
+//! Kubernetes replaces pods only if their template changes. Some charts put no checksum of their
+//! ConfigMaps and Secrets into it, and a broker reads its configuration only when it boots.
+
+use std::cmp::Reverse;
+
+use jiff::Timestamp;
+
+use super::distribution;
+use crate::chart::ChartRef;
+use crate::diagnosis::drift;
+use crate::engine::{Condition, Step};
+use crate::error::Failure;
+use crate::helm::HelmRelease;
+use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
+use crate::kube::objects::pod::PodSpec;
+use crate::live::state::{BrokerPod, PodState};
+use crate::operations::brokers::roll::{Reason, Roll};
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::deploy::rollout;
+use crate::profile::Release;
+
+/// The pods that mqctl restarts itself, the highest ordinal first.
+pub(crate) fn outdated_pods<'a>(change: &ReleaseChange<'a>, runs_helm: bool) -> Vec<&'a BrokerPod> {
+    if change.opt_ins.without_chart || distribution::needs_shutdown(change) {
+        return Vec::new();
+    }
+
+    let is_reconfigured = runs_helm && !changed_objects(change).is_empty();
+    let awaiting_restart = drift::awaiting_restart(change.state);
+
+    let mut pods = Vec::new();
+    for pod in &change.state.pods {
+        let stays = change.release.names.pods.contains(&pod.name);
+        let is_outdated = is_reconfigured
+            || awaiting_restart.contains(&pod.name.as_str())
+            || (lacks_settings(change, pod) && (runs_helm || is_older_than_revision(change, pod)));
+        let is_recreated_anyway = pod.state == PodState::Terminating
+            || (runs_helm && pod.needs_recreation())
+            || rollout::is_replaced(change, pod);
+
+        if stays && is_outdated && !is_recreated_anyway {
+            pods.push(pod);
+        }
+    }
+
+    pods.sort_by_key(|pod| Reverse(pod.ordinal()));
+    pods
+}
+
+/// The ConfigMaps and Secrets that the pods read and whose content the next revision changes.
+fn changed_objects<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
+    // The built-in chart has a checksum. It leaves out on purpose what scaling changes.
+    if change.release.profile.chart == ChartRef::Builtin {
+        return Vec::new();
+    }
+    let Some((preview, pod)) = change.preview().zip(change.state.pod_spec()) else {
+        return Vec::new();
+    };
+
+    let changed =
+        preview.changes.objects.iter().filter(|object| changes_what_pod_reads(object, pod));
+    changed.map(|object| object.object.as_str()).collect()
+}
+
+fn changes_what_pod_reads(change: &ObjectChange, pod: &PodSpec) -> bool {
+    let (uses, name) = match change.object.split_once('/') {
+        Some(("ConfigMap", name)) => (pod.config_map_uses(), name),
+        Some(("Secret", name)) => (pod.secret_uses(), name),
+        _ => return false,
+    };
+
+    uses.iter().filter(|used| used.secret == name).any(|used| match change.what {
+        ChangeKind::Changed => changes_content(change, used.key),
+        // A pod cannot have started without a required object, and would not start again without
+        // it.
+        ChangeKind::Created | ChangeKind::Removed => used.is_optional,
+    })
+}
+
+/// Whether the data under this key changes. Without a key, the pod reads the whole object.
+fn changes_content(change: &ObjectChange, used_key: Option<&str>) -> bool {
+    change.fields.iter().any(|field| {
+        let (section, key) = field.path.split_once('.').unwrap_or((&field.path, ""));
+        let is_content = ["data", "stringData", "binaryData"].contains(&section);
+        is_content && (key.is_empty() || used_key.is_none_or(|used| used == key))
+    })
+}
+
+fn lacks_settings(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
+    let Some(status) = change.status_of(&pod.name) else { return false };
+    drift::is_lacking(status, &change.release.profile.broker_settings())
+}
+
+/// Whether the broker started before the last Helm revision. A broker that started later has read
+/// all of that revision. If it lacks a setting, every upgrade would restart it in vain.
+fn is_older_than_revision(change: &ReleaseChange<'_>, pod: &BrokerPod) -> bool {
+    let started = pod.started.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
+    let deployed = change.state.release.get().and_then(HelmRelease::started_at);
+    started.zip(deployed).is_some_and(|(started, deployed)| started < deployed)
+}
+
+/// Records the outdated pods before Helm runs. Afterwards the revisions no longer differ, and only
+/// this record tells the next run which restarts an interruption has left. It needs no removal: a
+/// new pod has another uid.
+pub(crate) fn record_outdated_pods(change: &ReleaseChange<'_>) -> Option<Step> {
+    let pods = outdated_pods(change, true);
+    let objects = changed_objects(change);
+    if pods.is_empty() || objects.is_empty() {
+        return None;
+    }
+
+    let uids: Vec<String> = pods.iter().map(|pod| pod.uid.clone()).collect();
+    let detail = format!("the chart restarts no pod for {}", objects.join(", "));
+    let step = Step::changes("record the restart", detail)
+        .record(&change.release.target, move |journal| journal.outdated_pods.clone_from(&uids))
+        .done("restart recorded");
+    Some(step)
+}
+
+/// One step for each pod. They follow the wait for all brokers.
+pub(crate) fn restart_pods(
+    change: &ReleaseChange<'_>,
+    pods: &[&BrokerPod],
+) -> Result<Vec<Step>, Failure> {
+    let Release { profile, names, .. } = change.release;
+    let pods: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
+    let reason = Reason::NewConfiguration { brokers: profile.replicas };
+    let roll = Roll::new(change.state, reason, &pods)?;
+
+    let effect = if profile.replicas == 1 {
+        "clients cannot connect meanwhile"
+    } else {
+        "once all brokers and queue members run; queues with under 3 members pause"
+    };
+    let detail = format!("loads the configuration; {effect}");
+
+    let restart = |pod: &&str| roll.restart(pod, &detail, Condition::Ready(names.pods.clone()));
+    Ok(pods.iter().map(restart).collect())
+}

@@ -1,0 +1,330 @@
+//! Recreates a StatefulSet to change its immutable fields. mqctl deletes the StatefulSet without
+//! its pods, and Helm creates it again with the change. The new StatefulSet takes over the pods and
+//! volume claims, which stay.
+
+use zeroize::Zeroizing;
+
+use crate::diagnosis::drift;
+use crate::engine::Step;
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::helm::HelmRelease;
+use crate::helm::manifest_diff::{FieldChange, ManifestDiff};
+use crate::kube::kubectl;
+use crate::live::preview::UpgradePreview;
+use crate::live::refusals::refusal;
+use crate::live::state::VolumeClaim;
+use crate::operations::brokers::statefulset;
+use crate::operations::deploy::preconditions::drift_input;
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::operations::helm_release::pending::was_recreating;
+use crate::profile::Release;
+use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::units;
+use crate::text::mqctl;
+
+/// What an immutable field of a StatefulSet is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ImmutableField {
+    Policy,
+    /// The size of the volumes.
+    Size,
+    Class,
+    /// Any other field of the volume claim templates. Existing claims keep their values.
+    Claims,
+    /// A field that ties the StatefulSet to its pods and volumes. With another value it could not
+    /// take them over.
+    Identity,
+}
+
+impl ImmutableField {
+    fn from_path(path: &str) -> Self {
+        if path == "spec.podManagementPolicy" {
+            return Self::Policy;
+        }
+
+        let template = path.strip_prefix("spec.volumeClaimTemplates[");
+        match template.and_then(|rest| rest.split_once("].")) {
+            Some((_, "spec.resources.requests.storage")) => Self::Size,
+            Some((_, "spec.storageClassName")) => Self::Class,
+            Some((_, field)) if field.contains("mqctl/node-names") => Self::Identity,
+            Some(_) => Self::Claims,
+            None => Self::Identity,
+        }
+    }
+
+    /// When a change of this field takes effect.
+    fn effect(self) -> &'static str {
+        match self {
+            Self::Policy => "no pod restarts; takes effect the next time all pods start",
+            Self::Size | Self::Class => "also for new volume claims",
+            Self::Claims => "only for new volume claims; existing ones keep their values",
+            Self::Identity => "",
+        }
+    }
+
+    /// The first change of a field of this kind.
+    fn find_in(self, changes: &ManifestDiff) -> Option<&FieldChange> {
+        immutable_changes(changes).find(|field| Self::from_path(&field.path) == self)
+    }
+}
+
+fn immutable_changes(changes: &ManifestDiff) -> impl Iterator<Item = &FieldChange> {
+    changes
+        .objects
+        .iter()
+        .filter(|change| change.object.starts_with("StatefulSet/"))
+        .flat_map(|change| &change.fields)
+        .filter(|field| changes.immutable.iter().any(|path| field.path.starts_with(path.as_str())))
+}
+
+/// Whether this plan recreates the StatefulSet: an immutable field changes, and the user has
+/// allowed it.
+pub(crate) fn recreates(change: &ReleaseChange<'_>) -> bool {
+    change.preview().is_some_and(|preview| {
+        is_needed(preview) && (change.opt_ins.recreate || is_only_storage(&preview.changes))
+    })
+}
+
+/// A change of `storage` is an ordinary one, and needs no flag.
+fn is_only_storage(changes: &ManifestDiff) -> bool {
+    let is_storage = |field: &FieldChange| {
+        matches!(
+            ImmutableField::from_path(&field.path),
+            ImmutableField::Size | ImmutableField::Class
+        )
+    };
+    immutable_changes(changes).next().is_some() && immutable_changes(changes).all(is_storage)
+}
+
+fn is_needed(preview: &UpgradePreview) -> bool {
+    preview.keeps_old_field || !preview.changes.immutable.is_empty()
+}
+
+pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Vec<Step> {
+    let Some(preview) = change.preview() else { return Vec::new() };
+    if !recreates(change) {
+        return Vec::new();
+    }
+
+    let mut steps = Vec::new();
+    if ImmutableField::Size.find_in(&preview.changes).is_some() {
+        steps.extend(enlarge_claims(change));
+    }
+    steps.extend(delete_set(change, &preview.changes));
+    steps
+}
+
+/// Lets the step that runs Helm delete the saved manifest, which is not needed any more then.
+pub(crate) fn after_helm(change: &ReleaseChange<'_>, step: Step) -> Step {
+    let state = change.state;
+    let is_deployed = state.release.get().is_some_and(HelmRelease::deployed);
+    let was_interrupted = was_recreating(state) || (is_deployed && state.stateful_set.is_none());
+    if !was_interrupted && !recreates(change) {
+        return step;
+    }
+
+    statefulset::drop_saved_copy(state, step)
+}
+
+/// Deletes the StatefulSet without its pods. Its manifest is saved until Helm has created the new
+/// one.
+fn delete_set(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Step> {
+    let Release { target, .. } = change.release;
+    let set = change.state.stateful_set.as_ref()?;
+
+    let title = format!("StatefulSet {}", target.stateful_set);
+    let notes = immutable_changes(changes).map(|field| {
+        let key = field.path.rsplit('.').next().unwrap_or(&field.path);
+        format!("{key}: {}", ImmutableField::from_path(&field.path).effect())
+    });
+    let step =
+        Step::changes(&title, "deleted without its pods, for Helm to recreate; volumes are kept")
+            .notes(notes)
+            .done(format!("{title} deleted without its pods; saved in the journal"));
+    Some(statefulset::save_and_remove(change.state, step, &set.manifest))
+}
+
+/// Enlarges claims which are smaller than the template of their StatefulSet. They are older than
+/// that template, for example the claims that scaling has kept.
+pub(crate) fn enlarge_older_claims(change: &ReleaseChange<'_>) -> Option<Step> {
+    let set = change.state.stateful_set.as_ref()?;
+    if change.opt_ins.without_chart || !drift::requests_size(set, &change.release.profile) {
+        return None;
+    }
+    enlarge_claims(change)
+}
+
+fn enlarge_claims(change: &ReleaseChange<'_>) -> Option<Step> {
+    let claims = too_small_claims(change);
+    let old_size = claims.first()?.size();
+    let size = change.release.profile.storage.size.as_str();
+    let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    let list = names.join(", ");
+
+    let title = format!("enlarge {}", units::count(claims.len(), "volume"));
+    let detail = format!("{old_size} -> {size}: {list}; clients are not affected");
+    let step = Step::changes(title, detail)
+        .run(kubectl::resize_claims(&change.release.target, &names, size, false))
+        .done(format!("{size} requested for {list}"));
+    Some(step)
+}
+
+/// The command that asks the API server whether the volumes may grow. Only the API server can check
+/// the StorageClass and the quota.
+pub(crate) fn dry_run_resize(
+    change: &ReleaseChange<'_>,
+    changes: &ManifestDiff,
+) -> Option<CommandSpec> {
+    ImmutableField::Size.find_in(changes)?;
+    let claims = too_small_claims(change);
+    if claims.is_empty() {
+        return None;
+    }
+
+    let names: Vec<&str> = claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    let size = change.release.profile.storage.size.as_str();
+    Some(kubectl::resize_claims(&change.release.target, &names, size, true).command().clone())
+}
+
+fn too_small_claims<'a>(change: &ReleaseChange<'a>) -> Vec<&'a VolumeClaim> {
+    let desired = change.release.profile.storage.size.bytes();
+    let claims = change.state.claims.iter();
+    claims.filter(|claim| claim.requested_bytes().is_some_and(|live| live < desired)).collect()
+}
+
+/// Why the change is refused. Either recreating the StatefulSet would not help, or the user has not
+/// allowed it yet.
+pub(crate) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let changes = &change.preview().filter(|preview| is_needed(preview))?.changes;
+
+    let impossible = other_identity(change, changes)
+        .or_else(|| other_volumes(change, changes))
+        .or_else(|| cannot_grow(change));
+    if impossible.is_some() || recreates(change) {
+        return impossible;
+    }
+    Some(not_allowed(change, changes))
+}
+
+fn other_identity(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
+    let field = ImmutableField::Identity.find_in(changes)?;
+    Some(cannot_change(change, &describe(field)).hint(
+        "restore the old value in the profile: \
+         with the new one, a recreated StatefulSet would not find its pods and data",
+    ))
+}
+
+/// The volumes must have moved before the template changes.
+fn other_volumes(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Option<Failure> {
+    let input = drift_input(change);
+    let set = change.state.stateful_set.as_ref();
+    let desired = Some(change.release.profile.storage.size.bytes());
+    let shrinks = ImmutableField::Size.find_in(changes).is_some()
+        && change.state.claims.iter().any(|claim| claim.requested_bytes() > desired);
+
+    let difference = if shrinks {
+        drift::storage(&input, set)?
+    } else {
+        ImmutableField::Class.find_in(changes)?;
+        drift::storage_class(&input, set)?
+    };
+    Some(refusal(ErrorCode::Volumes, &difference.message).hint(difference.remedy.text()))
+}
+
+fn cannot_grow(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let reason = change.next?.cannot_grow.as_ref()?;
+
+    if reason.contains("must support resize") {
+        let claim = *too_small_claims(change).first()?;
+        let message = format!(
+            "`storage.size`: cannot enlarge `{}`: its StorageClass `{}` lacks allowVolumeExpansion",
+            claim.metadata.name, claim.spec.storage_class_name
+        );
+        let failure =
+            refusal(ErrorCode::Volumes, &message).hint("restore the old `storage` in the profile");
+        if change.release.profile.uses_operator() {
+            return Some(failure);
+        }
+        return Some(
+            failure.hint("or also set another `storage.class`; the upgrade then copies the data"),
+        );
+    }
+
+    // Any other reason, such as a quota, is reported like a failed call.
+    let output = CommandOutput {
+        code: Some(1),
+        stdout: Zeroizing::default(),
+        stderr: reason.clone(),
+        timed_out: false,
+    };
+    let failure = kubectl::from_output("kubectl patch persistentvolumeclaim", &output);
+    Some(Failure { unchanged: true, ..failure })
+}
+
+/// The refusal if the user has not allowed mqctl to recreate the StatefulSet, with both remedies.
+fn not_allowed(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Failure {
+    let Release { profile, target, .. } = change.release;
+    let recreate =
+        mqctl!["upgrade", profile.name, "--recreate-statefulset"].comment("keeps pods and volumes");
+
+    let Some(first_path) = changes.immutable.first() else {
+        let message = format!(
+            "StatefulSet `{}`: Helm cannot remove a field that another program manages too",
+            target.stateful_set
+        );
+        return refusal(ErrorCode::Immutable, &message).hint(recreate);
+    };
+    let field = immutable_changes(changes).next();
+    let subject = field.map_or_else(|| first_path.clone(), describe);
+
+    // If the chart has no value for the policy, the profile cannot restore it.
+    let is_policy =
+        field.is_some_and(|field| ImmutableField::from_path(&field.path) == ImmutableField::Policy);
+    let otherwise = if is_policy && !profile.has_pod_management_policy() {
+        "or have the chart take it as a value, \
+         and name that as `chart.custom.keys.podManagementPolicy`"
+    } else {
+        "or restore the old value in the profile"
+    };
+    cannot_change(change, &subject).hint(recreate).hint(otherwise)
+}
+
+fn cannot_change(change: &ReleaseChange<'_>, subject: &str) -> Failure {
+    let set = &change.release.target.stateful_set;
+    let message =
+        format!("StatefulSet `{set}`: cannot change {subject}, because the field is immutable");
+    refusal(ErrorCode::Immutable, &message)
+}
+
+fn describe(field: &FieldChange) -> String {
+    let from = field.from.as_deref().unwrap_or("nothing");
+    let to = field.to.as_deref().unwrap_or("nothing");
+    format!("{} from {from} to {to}", field.path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn classifies_immutable_fields() {
+        let cases = [
+            ("spec.podManagementPolicy", ImmutableField::Policy),
+            (
+                "spec.volumeClaimTemplates[data].spec.resources.requests.storage",
+                ImmutableField::Size,
+            ),
+            ("spec.volumeClaimTemplates[data].spec.storageClassName", ImmutableField::Class),
+            ("spec.volumeClaimTemplates[data].metadata.labels.team", ImmutableField::Claims),
+            ("spec.volumeClaimTemplates[data].spec.accessModes", ImmutableField::Claims),
+            ("spec.volumeClaimTemplates[data]", ImmutableField::Identity),
+            ("spec.volumeClaimTemplates", ImmutableField::Identity),
+            ("spec.serviceName", ImmutableField::Identity),
+            ("spec.selector.matchLabels.app", ImmutableField::Identity),
+        ];
+        for (path, kind) in cases {
+            assert_eq!(ImmutableField::from_path(path), kind, "{path}");
+        }
+    }
+}

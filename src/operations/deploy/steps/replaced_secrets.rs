@@ -1,0 +1,150 @@
+//! Keeps the chart's own Secret until no pod needs it any more.
+//!
+//! The upgrade that switches the chart to mqctl's Secret deletes the chart's own one. Pods that are
+//! not replaced yet still refer to it, and a container that restarts meanwhile could not start.
+//! Helm does not delete an object with the annotation `helm.sh/resource-policy: keep`, even if only
+//! the object in the cluster has it. mqctl deletes the Secret itself when every pod is replaced.
+//! Source: Helm 3 and 4, `pkg/kube/client.go`, which deletes objects that the new manifest does not
+//! have.
+
+use serde_json::Value;
+
+use crate::engine::Step;
+use crate::helm::manifest_diff::{ChangeKind, ObjectChange, RESOURCE_POLICY};
+use crate::kube::kubectl;
+use crate::kube::objects::stateful_set::StatefulSet;
+use crate::kube::objects::{self, Kind};
+use crate::live::preview::UpgradePreview;
+use crate::live::state::ClusterState;
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::profile::Release;
+use crate::text::Text;
+
+/// The Secrets that the next revision deletes although the present pods cannot start without them.
+pub(crate) fn deleted_while_in_use(changes: &[ObjectChange], state: &ClusterState) -> Vec<String> {
+    let Some(pod) = state.pod_spec() else { return Vec::new() };
+
+    changes
+        .iter()
+        .filter(|change| change.what == ChangeKind::Removed)
+        .filter_map(|change| change.object.strip_prefix("Secret/"))
+        .filter(|secret| pod.uses_secret(secret))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// The Secrets that this revision or an earlier one has replaced, and that still exist.
+pub(crate) fn outgoing(preview: Option<&UpgradePreview>, state: &ClusterState) -> Vec<String> {
+    let mut secrets = state.journal.replaced_secrets.clone();
+    if let Some(preview) = preview {
+        secrets.extend(deleted_while_in_use(&preview.changes.objects, state));
+    }
+
+    secrets.sort();
+    secrets.dedup();
+    secrets
+}
+
+fn replaced_by(change: &ReleaseChange<'_>) -> Vec<String> {
+    let Some(preview) = change.preview() else { return Vec::new() };
+    deleted_while_in_use(&preview.changes.objects, change.state)
+}
+
+fn read_by_others<'a>(change: &ReleaseChange<'a>) -> impl Iterator<Item = &'a (String, String)> {
+    change.next.into_iter().flat_map(|next| &next.read_by_others)
+}
+
+/// Names the Secrets that leave the release with this revision, but stay for an application.
+pub(crate) fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
+    let leaving = replaced_by(change);
+
+    read_by_others(change)
+        .filter(|(secret, _)| leaving.contains(secret))
+        .map(|(secret, reader)| {
+            format!("Secret {secret} leaves the release, but is kept: {reader} reads it").into()
+        })
+        .collect()
+}
+
+/// Why the pods restart, if they switch to mqctl's Secret.
+pub(crate) fn restart_reason(change: &ReleaseChange<'_>) -> Option<Text> {
+    let old = replaced_by(change);
+    if old.is_empty() {
+        return None;
+    }
+
+    let reason = format!(
+        "the pods restart to read cookie and password from Secret {} instead of {}",
+        change.release.names.secret,
+        old.join(", ")
+    );
+    Some(reason.into())
+}
+
+pub(crate) fn keep_until_rollout(change: &ReleaseChange<'_>) -> Option<Step> {
+    keep_these(&replaced_by(change), change.release)
+}
+
+/// Keeps Helm from deleting these Secrets.
+pub(crate) fn keep_these(secrets: &[String], release: &Release) -> Option<Step> {
+    if secrets.is_empty() {
+        return None;
+    }
+
+    let title = format!("Secret {}", secrets.join(", "));
+    let mut step =
+        Step::changes(format!("keep {title}"), "for pods that restart before the rollout");
+    for secret in secrets {
+        let keep = kubectl::annotate_secret(&release.target, secret, RESOURCE_POLICY, "keep");
+        step = step.run(keep.or_of_chart());
+    }
+
+    // The run that finishes an interrupted upgrade has to delete them.
+    let secrets = secrets.to_vec();
+    let step = step.record(&release.target, move |journal| {
+        journal.replaced_secrets.retain(|secret| !secrets.contains(secret));
+        journal.replaced_secrets.extend(secrets.iter().cloned());
+    });
+    Some(step.done(format!("{title} kept")))
+}
+
+/// Deletes the replaced Secrets of this run and of an interrupted one, except those that the pods
+/// or applications still refer to.
+pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
+    // If the StatefulSet is unreadable, its pods may need any Secret.
+    let next = next_stateful_set(change);
+    let next = if next.is_null() { StatefulSet::default() } else { objects::parse(next).ok()? };
+
+    let mut secrets = outgoing(change.preview(), change.state);
+    secrets.retain(|secret| read_by_others(change).all(|(read, _)| read != secret));
+    secrets.retain(|secret| !next.spec.template.spec.uses_secret(secret));
+    delete_secrets(secrets, change.release)
+}
+
+pub(crate) fn delete_secrets(mut secrets: Vec<String>, release: &Release) -> Option<Step> {
+    let target = &release.target;
+    if secrets.is_empty() {
+        return None;
+    }
+    secrets.sort();
+    secrets.dedup();
+
+    let objects: Vec<_> = secrets.iter().map(|secret| Kind::Secret.named(secret)).collect();
+    let title = format!("Secret {}", secrets.join(", "));
+    let step = Step::changes(format!("delete {title}"), "the chart's own; no pod uses it any more")
+        .run(kubectl::delete(target, &objects).or_of_chart())
+        .record(target, |journal| journal.replaced_secrets.clear())
+        .done(format!("{title} deleted"));
+    Some(step)
+}
+
+/// The manifest of the StatefulSet after the change. Without a preview it stays as it is.
+pub(crate) fn next_stateful_set<'a>(change: &'a ReleaseChange<'_>) -> &'a Value {
+    let name = &change.release.target.stateful_set;
+    let mut rendered = change.preview().into_iter().flat_map(|preview| &preview.rendered);
+    let next = rendered
+        .find(|object| object["kind"] == "StatefulSet" && object["metadata"]["name"] == **name);
+    let live = change.state.stateful_set.as_ref().map(|set| &set.manifest);
+
+    next.or(live).unwrap_or(&Value::Null)
+}

@@ -1,0 +1,385 @@
+//! The steps that an installation or an upgrade needs if the number of brokers changes. RabbitMQ
+//! gives existing queues no member on a new broker, and a broker whose pod is scaled away stays a
+//! member of the cluster.
+
+use std::path::PathBuf;
+
+use super::distribution;
+use crate::diagnosis::drift::DriftKind;
+use crate::diagnosis::health::queue_faults::{self, QueueFault};
+use crate::engine::{Loss, Plan, Step, health};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::live::Live;
+use crate::live::refusals::{refusal, unread_queues};
+use crate::live::state::BrokerPod;
+use crate::operations::brokers::shutdown;
+use crate::operations::definitions::backup;
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::profile::Release;
+use crate::rabbitmq::inventory::ClusterInventory;
+use crate::rabbitmq::membership::{self, Placement};
+use crate::rabbitmq::pod_of;
+use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState, QueueType};
+use crate::rabbitmq::versions::{LAST_WITH_MNESIA, Series};
+use crate::system::units::{count, named};
+use crate::text::{Style, Text, mqctl, text};
+
+/// What mqctl reads in addition if the StatefulSet has another number of brokers than the profile.
+pub(crate) struct ScaleInput<'a> {
+    /// The release with the desired number of brokers.
+    pub(crate) release: &'a Release,
+    /// The number of replicas that the StatefulSet has now.
+    pub(crate) live: u32,
+    pub(crate) state: &'a Live,
+    /// The answer of the first broker, or why it gave none.
+    pub(crate) queues: Result<ClusterQueues, String>,
+    /// The messages of each queue. They are counted only if brokers leave.
+    pub(crate) inventory: Option<ClusterInventory>,
+    /// The file for the definitions, if queues are lost.
+    pub(crate) backup: PathBuf,
+}
+
+/// The replicas of the StatefulSet, if the change needs a `ScaleInput`. Brokers that are all
+/// stopped have no queues to read.
+pub(crate) fn live_replicas(change: &ReleaseChange<'_>) -> Option<u32> {
+    let live = change.state.stateful_set.as_ref()?.replicas;
+    let is_scaling = change.changes_replicas() || change.opt_ins.scale;
+    (is_scaling && live > 0 && !change.opt_ins.without_chart).then_some(live)
+}
+
+/// Refuses a change that the cluster is not ready for.
+///
+/// # Errors
+/// The version changes too, a broker that has to leave cannot be reached, or brokers leave and the
+/// queues are unknown or do not run.
+pub(crate) fn check(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Result<(), Failure> {
+    require_only_scaling(change, input)?;
+    if let Some(failure) = input.unreachable_member() {
+        return Err(failure);
+    }
+    if !input.removes_brokers() {
+        return Ok(());
+    }
+    input.require_movable_queues()
+}
+
+/// Refuses to add or remove brokers together with a change that needs all of them, or stops all of
+/// them.
+fn require_only_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> Result<(), Failure> {
+    let Release { profile, names, .. } = change.release;
+
+    // An interrupted shutdown leaves fewer replicas too. Its brokers are members already, and the
+    // change must go on.
+    let has_fewer_members =
+        input.queues.as_ref().is_ok_and(|cluster| cluster.brokers.len() < names.pods.len());
+    let adds_brokers = input.live < profile.replicas
+        && has_fewer_members
+        && !distribution::tolerates_missing_brokers(change);
+    let changes_all_brokers =
+        change.state.is_other_series(&profile.image.tag) || distribution::needs_shutdown(change);
+    if !changes_all_brokers || !(adds_brokers || input.removes_brokers()) {
+        return Ok(());
+    }
+
+    let message = "besides the number of brokers, \
+                   the profile also changes the version of RabbitMQ, or TLS between brokers";
+    let hint = if change.opt_ins.scale {
+        mqctl!["upgrade", profile.name]
+            .comment("with the current `replicas`; then the same command again")
+    } else {
+        Text::setting(format!("replicas: {}", input.live))
+            .comment("in the profile; change the number in an upgrade of its own")
+    };
+    Err(refusal(ErrorCode::NotWhole, message).hint(hint))
+}
+
+/// Adds the steps for queue members and for leaving brokers to the plan that applies the profile
+/// with Helm.
+///
+/// # Errors
+/// Kubernetes would delete the volumes of the brokers that leave.
+pub(crate) fn add_to(
+    plan: &mut Plan,
+    change: &ReleaseChange<'_>,
+    input: Option<&ScaleInput<'_>>,
+) -> Result<(), Failure> {
+    match input {
+        Some(input) if input.removes_brokers() => {
+            plan.steps.splice(0..0, input.remove_brokers()?);
+            plan.warnings.extend(input.leaving().filter_map(|(_, pod)| input.loss_warning(&pod)));
+        }
+        _ => add_members(plan, change, input),
+    }
+
+    let Some(input) = input else { return Ok(()) };
+    let desired = input.release.profile.replicas;
+    if input.live != desired {
+        plan.summary = format!("from {} to {}", input.live, count(desired, "broker"));
+    }
+    plan.notes.drift.retain(|difference| difference.kind != DriftKind::Replicas);
+    plan.next_steps.extend(input.next_steps());
+    Ok(())
+}
+
+/// Adds the step that gives queues their members, right after the login has shown that the brokers
+/// are one cluster.
+fn add_members(plan: &mut Plan, change: &ReleaseChange<'_>, input: Option<&ScaleInput<'_>>) {
+    let misplaced = input.and_then(ScaleInput::count_misplaced);
+    let step = if has_joining_brokers(change) || (change.opt_ins.scale && misplaced != Some(0)) {
+        place_members(change.release, "add queue members", misplaced)
+    } else if may_lack_members(change) {
+        add_missing_members(change.release)
+    } else {
+        return;
+    };
+
+    match plan.steps.iter().position(|step| step.is(health::STEP)) {
+        Some(login) => plan.steps.insert(login + 1, step),
+        None => plan.steps.push(step),
+    }
+}
+
+/// Whether the profile has brokers that are no members of the running cluster yet. After an
+/// interruption, the StatefulSet may have their pods already.
+fn has_joining_brokers(change: &ReleaseChange<'_>) -> bool {
+    let running = change.statuses().filter(|status| status.running == Some(true));
+    let members = running.filter_map(|status| status.members.as_ref()).map(Vec::len).max();
+    members.is_some_and(|members| members < change.release.names.pods.len())
+}
+
+/// Whether a queue may have fewer members than the cluster should give it.
+fn may_lack_members(change: &ReleaseChange<'_>) -> bool {
+    let Release { profile, names, .. } = change.release;
+    if profile.replicas == 1 || change.awaits_chart() || change.opt_ins.replaces_release {
+        return false;
+    }
+
+    // If brokers start on existing volumes, the queues are unknown until then, and may come from a
+    // smaller cluster.
+    let starts_brokers = match &change.state.stateful_set {
+        Some(set) => set.replicas < profile.replicas,
+        None => change.state.pods.is_empty() && !change.state.claims.is_empty(),
+    };
+    if starts_brokers {
+        return true;
+    }
+
+    change.statuses().filter_map(|status| status.queue_report.as_ref()?.impaired.as_ref()).any(
+        |cluster| queue_faults::find(cluster, &names.pods).iter().any(QueueFault::is_too_small),
+    )
+}
+
+/// `misplaced` is the number of queues that need other members, if it is known.
+fn place_members(release: &Release, title: &str, misplaced: Option<usize>) -> Step {
+    let Release { profile, target, names } = release;
+    let to_change = match misplaced {
+        Some(queues) => format!("{} to change; ", count(queues, "queue")),
+        None => String::new(),
+    };
+    let placement = Placement::AllQueues;
+
+    Step::changes(title, format!("{to_change}quorum queues and streams get one on each broker"))
+        .repeat(membership::place_members(target, &names.pods[0], profile.replicas, placement))
+        .done(format!("queue members are on {}", count(profile.replicas, "broker")))
+}
+
+/// Without a new broker, a queue that was declared with few members stays as it is.
+fn add_missing_members(release: &Release) -> Step {
+    let Release { profile, target, names } = release;
+    let placement = Placement::QueuesWithTooFewMembers;
+
+    Step::changes("add queue members", "to quorum queues and streams that have too few")
+        .repeat(membership::place_members(target, &names.pods[0], profile.replicas, placement))
+        .done("no queue has too few members")
+}
+
+impl ScaleInput<'_> {
+    fn removes_brokers(&self) -> bool {
+        self.live > self.release.profile.replicas
+    }
+
+    /// The ordinals and pods of the brokers that leave, the highest first.
+    fn leaving(&self) -> impl Iterator<Item = (u32, String)> {
+        let ordinals = (self.release.profile.replicas..self.live).rev();
+        ordinals.map(|ordinal| (ordinal, format!("{}-{ordinal}", self.release.names.stateful_set)))
+    }
+
+    fn all_queues(&self) -> impl Iterator<Item = &Queue> {
+        self.queues.iter().flat_map(|cluster| &cluster.queues)
+    }
+
+    fn runs(&self, pod: &str) -> bool {
+        self.state.running().any(|running| running == pod)
+    }
+
+    /// Refuses to remove a member whose container does not run. Only its own broker can hand over
+    /// its queues and prepare its volume.
+    fn unreachable_member(&self) -> Option<Failure> {
+        let Release { profile, names, .. } = self.release;
+        let members = self.queues.as_ref().ok()?.brokers.iter().map(|broker| pod_of(broker));
+        let pod = members
+            .filter(|pod| names.is_broker_pod(pod) && !names.pods.contains(pod))
+            .filter(|pod| !self.runs(pod) || self.leaving().all(|(_, leaving)| leaving != *pod))
+            .max()?;
+
+        let message = format!("`{pod}` is a member of the cluster and must run to leave it");
+        let needed_replicas = BrokerPod::missing(&pod).ordinal()? + 1;
+        let hint = if needed_replicas > self.live as usize {
+            mqctl!["scale", profile.name, needed_replicas]
+                .comment("starts it; then the same command again")
+        } else {
+            mqctl!["doctor", profile.name].into()
+        };
+        Some(refusal(ErrorCode::FewerNodes, &message).hint(hint))
+    }
+
+    /// Members can move only if all remaining brokers run, and each queue has a leader.
+    fn require_movable_queues(&self) -> Result<(), Failure> {
+        let Release { profile, names, .. } = self.release;
+        let cluster = self.queues.as_ref().map_err(|reason| unread_queues(profile, reason))?;
+        let stopped = names.pods.iter().find(|pod| !includes_pod(&cluster.running, pod));
+        let leaderless: Vec<String> = self
+            .all_queues()
+            .filter(|queue| is_replicated(queue) && queue.state() != QueueState::Running)
+            .map(|queue| format!("`{queue}`"))
+            .collect();
+
+        let message = match stopped {
+            Some(pod) => {
+                format!("`{pod}` does not run in the cluster, so it cannot take over queues")
+            }
+            None if leaderless.is_empty() => return Ok(()),
+            None => format!(
+                "the members of {} without a leader cannot move: {}",
+                count(leaderless.len(), "queue"),
+                named(&leaderless)
+            ),
+        };
+        Err(refusal(ErrorCode::NotWhole, &message).hint(mqctl!["doctor", profile.name]))
+    }
+
+    /// Counts the quorum queues and streams that need other members. `None` if the queues are
+    /// unknown.
+    fn count_misplaced(&self) -> Option<usize> {
+        let pods = &self.release.names.pods;
+        let queues = &self.queues.as_ref().ok()?.queues;
+
+        let misplaced = queues.iter().filter(|queue| {
+            let is_placed = queue.members.len() == pods.len()
+                && pods.iter().all(|pod| includes_pod(&queue.members, pod));
+            is_replicated(queue) && !is_placed
+        });
+        Some(misplaced.count())
+    }
+
+    fn remove_brokers(&self) -> Result<Vec<Step>, Failure> {
+        let Release { target, names, .. } = self.release;
+
+        let mut steps = Vec::new();
+        if self.loses_queues() {
+            steps.push(backup::backup_step(target, &names.pods[0], self.backup.clone()));
+        }
+        steps.push(place_members(self.release, "move queue members", self.count_misplaced()));
+
+        for (ordinal, pod) in self.leaving() {
+            steps.extend(self.forget(&pod));
+            steps.push(shutdown::stop_removed(self.state, ordinal)?);
+        }
+        Ok(steps)
+    }
+
+    /// Takes a broker out of the cluster. A pod that has never joined and does not run needs no
+    /// such step.
+    fn forget(&self, pod: &str) -> Option<Step> {
+        let Release { target, names, .. } = self.release;
+        if !self.runs(pod) {
+            return None;
+        }
+        let brokers = &self.queues.as_ref().ok()?.brokers;
+        let peer = brokers.iter().find(|broker| pod_of(broker) == names.pods[0])?;
+
+        let title = format!("forget {pod}");
+        let lost = self.classic_queues(pod);
+        let step = if lost.is_empty() {
+            Step::changes(title, "stops the broker, which then has no queues")
+        } else {
+            let notes = lost
+                .iter()
+                .map(|queue| Style::Removed.text(format!("- {}", self.with_messages(queue))));
+            Step::destroys(title, format!("with {}", count(lost.len(), "classic queue")))
+                .notes(notes)
+                .loses(lost.iter().map(|queue| Loss::Queue(queue.id())))
+        };
+        Some(step.run(membership::leave(target, pod, peer, &lost)).done(format!("{pod} forgotten")))
+    }
+
+    fn classic_queues(&self, pod: &str) -> Vec<&Queue> {
+        self.all_queues()
+            .filter(|queue| !is_replicated(queue) && includes_pod(&queue.members, pod))
+            .collect()
+    }
+
+    fn loses_queues(&self) -> bool {
+        self.leaving().any(|(_, pod)| !self.classic_queues(&pod).is_empty())
+    }
+
+    /// `` `orders` (12 messages) ``
+    fn with_messages(&self, queue: &Queue) -> String {
+        let mut counted = self.inventory.iter().flat_map(|inventory| &inventory.queues);
+        match counted.find(|other| other.names() == queue.names()).and_then(Queue::messages) {
+            Some(messages) => format!("`{queue}` ({})", count(messages, "message")),
+            None => format!("`{queue}` (messages unknown)"),
+        }
+    }
+
+    fn loss_warning(&self, pod: &str) -> Option<Text> {
+        let lost: Vec<String> =
+            self.classic_queues(pod).iter().map(|queue| self.with_messages(queue)).collect();
+        if lost.is_empty() {
+            return None;
+        }
+
+        let lost = named(&lost);
+        Some(format!("classic queues cannot move, and are lost with {pod}: {lost}").into())
+    }
+
+    /// The lines about kept volumes, lost queues, and settings that brokers read only at their
+    /// start.
+    fn next_steps(&self) -> Vec<Text> {
+        let Release { profile, names, .. } = self.release;
+        let mut lines = Vec::new();
+
+        let claims = self.state.claims.iter().map(|claim| claim.metadata.name.as_str());
+        let kept: Vec<&str> =
+            claims.filter(|claim| !names.pods.iter().any(|pod| claim.ends_with(pod))).collect();
+        if !kept.is_empty() {
+            lines.push(text!["kept volumes: ", kept.join(", ")]);
+        }
+
+        if self.loses_queues() {
+            lines.push(text![
+                "declare the lost queues again, empty: ",
+                mqctl!["definitions", "import", profile.name, "--file", self.backup.display()],
+            ]);
+        }
+
+        let may_use_mnesia =
+            Series::parse(&profile.image.tag).is_some_and(|series| series <= LAST_WITH_MNESIA);
+        let crosses_three_brokers = (self.live < 3) != (profile.replicas < 3);
+        if profile.uses_embedded_chart() && may_use_mnesia && crosses_three_brokers {
+            lines.push(Text::from(
+                "running brokers use the new `cluster_partition_handling` after their next restart",
+            ));
+        }
+        lines
+    }
+}
+
+fn includes_pod(brokers: &[String], pod: &str) -> bool {
+    brokers.iter().any(|broker| pod_of(broker) == pod)
+}
+
+fn is_replicated(queue: &Queue) -> bool {
+    queue.kind != QueueType::Classic
+}

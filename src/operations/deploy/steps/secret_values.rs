@@ -1,0 +1,96 @@
+//! Stores the secret values that a profile refers to. Their Secret is not part of the release, so
+//! they survive `mqctl delete`, and a checkout without the secrets file finds them there.
+
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Map, Value, json};
+
+use crate::engine::{LocalChange, Step};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::live::state::ClusterState;
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::profile::Release;
+use crate::system::process::StdinPart;
+use crate::system::secret::references::SecretValues;
+use crate::system::units;
+use crate::text::mqctl;
+
+/// Refuses a change if a secret value is neither in the secrets file nor in the cluster.
+pub(crate) fn require_all(change: &ReleaseChange<'_>) -> Result<(), Failure> {
+    let credentials = change.credentials;
+    let mut missing = change.release.profile.secret_value_names();
+    missing.retain(|name| credentials.secrets.values.reveal(name).is_none());
+    if missing.is_empty() {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the profile refers to secret values that are neither in {} nor in Secret `{}`: {}",
+        credentials.file_name(),
+        change.release.names.secret_values,
+        Vec::from_iter(missing).join(", ")
+    );
+    let hint = format!("write them under `values:` in {} (chmod 600)", credentials.file.display());
+    Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint))
+}
+
+/// Writes the Secret, unless it has all these values.
+pub(crate) fn write_secret(
+    release: &Release,
+    state: &ClusterState,
+    values: &SecretValues,
+) -> Option<Step> {
+    let Release { profile, target, names } = release;
+    if profile.secret_value_names().is_empty() || state.secret_values.contains_all(values) {
+        return None;
+    }
+
+    // A value that the step replaces may be the only copy, and the secrets file may be the outdated
+    // one of the two.
+    let title = format!("Secret {}", names.secret_values);
+    let replaced = values.conflicts_with(&state.secret_values);
+    let step = if replaced.is_empty() {
+        let detail = format!("secret values of the chart; `{}` keeps them", mqctl!["delete"]);
+        Step::changes(&title, detail)
+    } else {
+        Step::destroys(&title, format!("replaces the secret values {}", replaced.join(", ")))
+    };
+
+    let mut merged = values.clone();
+    merged.add_missing(&state.secret_values);
+    let data: Map<String, Value> = merged
+        .reveal_all()
+        .map(|(name, value)| (name.to_owned(), STANDARD.encode(value).into()))
+        .collect();
+    let manifest = json!({
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "type": "Opaque",
+        "metadata": {"name": names.secret_values, "labels": target.own_labels()},
+        "data": data,
+    });
+
+    let stdin = vec![StdinPart::hidden(&title, manifest.to_string())];
+    let apply = kubectl::apply(target, &[Kind::Secret.named(&names.secret_values)], stdin);
+    Some(step.run(apply).done(format!("{title} written")))
+}
+
+/// Writes the secret values of an imported release to the secrets file.
+pub(crate) fn write_file(file: &Path, backup: Option<&Path>, values: &SecretValues) -> Step {
+    let title = file.file_name().unwrap_or_default().to_string_lossy();
+    let names: Vec<&str> = values.reveal_all().map(|(name, _)| name).collect();
+    let detail = format!("{} of the chart", units::count(names.len(), "secret value"));
+
+    let mut step = Step::changes(&*title, detail).notes(names);
+    if let Some(copy) = backup {
+        let keep_copy =
+            LocalChange::BackUpSecretsFile { file: file.to_owned(), copy: copy.to_owned() };
+        step = step.action(keep_copy);
+    }
+    step.action(LocalChange::WriteSecretValues(file.to_owned()))
+        .done(format!("secret values moved to {title}"))
+}

@@ -1,0 +1,88 @@
+//! Stores the secrets in mqctl's Secret and in the secrets file, before any other step needs them.
+
+use crate::engine::Step;
+use crate::engine::create_secret::{self, CreateSecret};
+use crate::live::state::Existence;
+use crate::operations::credentials::credentials_secret::CredentialsSecret;
+use crate::operations::credentials::store::{list, write_secrets_file};
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::system::secret::SecretKind;
+
+/// The steps that store the secrets in mqctl's Secret and in the secrets file.
+pub(crate) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
+    let credentials = change.credentials;
+    let mut steps = Vec::new();
+
+    // A new Secret comes first, because the API server lets only one mqctl process create it.
+    if !change.state.secret_annotations.exists {
+        steps.push(create_secret(change));
+        steps.extend(write_secrets_file(credentials, Vec::new()));
+        return steps;
+    }
+
+    // The fresh checkout of a pipeline gets no secret of a running release.
+    if change.state.stateful_set.is_none() {
+        steps.extend(write_secrets_file(credentials, credentials.to_generate()));
+    }
+    if !change.has_complete_secret() {
+        let next = change.has_pending_password().then_some(SecretKind::NextPassword);
+        steps.push(secret_of(change, next).write(describe_secret_change(change)));
+    }
+    steps
+}
+
+/// Creates mqctl's Secret, and the namespace if it is missing.
+fn create_secret(change: &ReleaseChange<'_>) -> Step {
+    let with_namespace = change.state.namespace == Existence::Missing;
+    let generate = change.credentials.to_generate();
+
+    let title = format!("Secret {}", change.release.names.secret);
+    let mut detail = match generate.as_slice() {
+        [] => change.credentials.describe_sources(&SecretKind::BOTH),
+        new => format!("{}: generated, 32 characters", list(new)),
+    };
+    if with_namespace {
+        detail += &format!("; also creates namespace {}", change.release.target.namespace);
+    }
+
+    let secret = secret_of(change, None).manifest();
+    Step::changes(&title, detail)
+        .id(create_secret::STEP)
+        .action(CreateSecret { with_namespace, secret, generate })
+        .done(format!("{title} written"))
+}
+
+/// What changes in an existing Secret. If the credentials stay the same, the text says so: their
+/// source alone would read as if they were new.
+fn describe_secret_change(change: &ReleaseChange<'_>) -> String {
+    let annotations = &change.state.secret_annotations;
+    let missing: Vec<SecretKind> = SecretKind::BOTH
+        .into_iter()
+        .filter(|kind| annotations.keys.iter().all(|key| key != kind.secret_key()))
+        .collect();
+    if !missing.is_empty() {
+        return change.credentials.describe_sources(&missing);
+    }
+
+    let tag = &change.release.profile.image.tag;
+    if annotations.tag.as_ref() == Some(tag) {
+        "adds the keys that the chart reads; cookie and password unchanged".to_owned()
+    } else {
+        format!("records the image tag {tag}; cookie and password unchanged")
+    }
+}
+
+/// The input for the manifest of mqctl's own Secret.
+pub(crate) fn secret_of<'a>(
+    change: &ReleaseChange<'a>,
+    next: Option<SecretKind>,
+) -> CredentialsSecret<'a> {
+    let release = change.release;
+    CredentialsSecret {
+        release,
+        tag: &release.profile.image.tag,
+        recorded: None,
+        next,
+        is_next_in_use: false,
+    }
+}

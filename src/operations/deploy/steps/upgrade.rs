@@ -1,0 +1,64 @@
+//! The additional steps for a change of a running release: a backup of the definitions, fields that
+//! Helm takes back from others, and feature flags.
+
+use super::{distribution, reconfigure};
+use crate::engine::Step;
+use crate::error::Failure;
+use crate::kube::kubectl;
+use crate::operations::definitions::backup::backup_step;
+use crate::operations::deploy::release_change::{Operation, ReleaseChange};
+use crate::operations::deploy::{object_changes, upgrade_path};
+use crate::system::units;
+
+pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
+    let mut steps = Vec::new();
+    steps.extend(back_up_before_restart(change));
+    steps.extend(upgrade_path::prepare_first_step(change));
+    steps.extend(distribution::shut_down(change)?);
+    steps.extend(reset_fields(change));
+    Ok(steps)
+}
+
+fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {
+    if change.operation == Operation::Install || distribution::tolerates_missing_brokers(change) {
+        return None;
+    }
+    if !change.restarts() && reconfigure::outdated_pods(change, true).is_empty() {
+        return None;
+    }
+
+    let pod = change.state.ready().next()?;
+    Some(backup_step(&change.release.target, pod, change.next?.backup.clone()))
+}
+
+/// Makes Helm the manager of fields that others have changed. Otherwise Helm 4 stops at these
+/// fields, and marks the release as failed.
+fn reset_fields(change: &ReleaseChange<'_>) -> Option<Step> {
+    let preview = change.preview()?;
+    if preview.foreign.is_empty() {
+        return None;
+    }
+
+    let title = format!("reset {}", units::count(preview.foreign.len(), "field"));
+    let step = Step::changes(title, "changed outside Helm; the profile's values are restored")
+        .notes(preview.foreign.iter().map(object_changes::conflict_line))
+        .run(kubectl::reclaim_fields(&change.release.target, preview.objects.clone()))
+        .done("fields reset");
+    Some(step)
+}
+
+/// Enables all stable feature flags. The step follows a change, which may bring flags of a new
+/// version. Without a change, it is needed if a broker reports flags that are not enabled.
+pub(crate) fn enable_feature_flags(change: &ReleaseChange<'_>, is_changed: bool) -> Option<Step> {
+    let has_disabled_flags = change
+        .statuses()
+        .any(|status| status.flags_off.as_ref().is_some_and(|flags| !flags.is_empty()));
+    if !change.operation.enables_flags() || !(is_changed || has_disabled_flags) {
+        return None;
+    }
+
+    let step = Step::changes("enable feature flags", "all stable ones; prevents a later downgrade")
+        .run(kubectl::enable_feature_flag(&change.release.target, "all", change.timeout))
+        .done("stable feature flags enabled");
+    Some(step)
+}

@@ -1,0 +1,283 @@
+//! Creates, changes and deletes the users of applications. No step involves Helm or restarts a pod.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use crate::chart::ResourceNames;
+use crate::diagnosis::drift::DriftKind;
+use crate::engine::execution::Execution;
+use crate::engine::{Impact, Step, StepId, Task};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::credentials::users::UserState;
+use crate::operations::credentials::user_passwords;
+use crate::operations::deploy::release_change::ReleaseChange;
+use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::connections::{ClientFilter, may_restrict};
+use crate::rabbitmq::users::{
+    self, ApplicationUser, ExistingUser, Passwords, UserReport, VhostPermission,
+};
+use crate::system::units::count;
+use crate::text::Text;
+
+pub(crate) const WRITE_STEP: StepId = StepId("write the users");
+
+/// The steps that store the generated passwords, and then write the users.
+pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
+    let ReleaseChange { release, state, .. } = *change;
+    let Some(UserState { passwords: Some(passwords), generated, report }) = &state.users else {
+        return Ok(Vec::new());
+    };
+
+    let mut steps = user_passwords::store(release, state, generated);
+    steps.extend(write_changed(&release.profile.users, passwords, report.as_ref().ok())?);
+    Ok(steps)
+}
+
+/// The step for the users that are missing or different. It covers all users if no broker has
+/// answered.
+///
+/// # Errors
+/// The broker reports that it cannot have one of the users.
+pub(crate) fn write_changed(
+    desired: &[ApplicationUser],
+    passwords: &Arc<Passwords>,
+    report: Option<&UserReport>,
+) -> Result<Option<Step>, Failure> {
+    let target = &passwords.target;
+    if let Some(problem) = report.and_then(|report| report.problem.as_ref()) {
+        let failure = Failure::before_changes(ErrorKind::Mismatch, problem.message());
+        return Err(failure.hint(problem.hint(target)));
+    }
+
+    let mut effects = report.map_or_else(Vec::new, |report| new_vhosts(desired, report));
+    let mut changed = Vec::new();
+    for user in desired {
+        let lines = describe_user(user, report, &users::owner_tag(target));
+        if !lines.is_empty() {
+            changed.push(user.clone());
+            effects.extend(lines);
+        }
+    }
+    if changed.is_empty() {
+        return Ok(None);
+    }
+
+    let restrictions: Vec<String> = match report {
+        Some(report) => changed.iter().flat_map(|user| restrictions_in_use(user, report)).collect(),
+        None => Vec::new(),
+    };
+    let impact = if restrictions.is_empty() { Impact::Modifying } else { Impact::Destructive };
+    effects.extend(restrictions);
+
+    let names: Vec<&str> = changed.iter().map(|user| user.name.as_str()).collect();
+    let title = format!("write {}", count(names.len(), "user"));
+    let step = Step::new(impact, title, "needs no restart")
+        .id(WRITE_STEP)
+        .effects(effects)
+        .action(WriteUsers(users::write(&changed, passwords)))
+        .done(format!("users written: {}", names.join(", ")));
+    Ok(Some(step))
+}
+
+/// Writes the users of applications, and fails with the problem that the broker reports.
+#[derive(Debug)]
+struct WriteUsers(Op);
+
+impl Task for WriteUsers {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.0.clone()]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let reply = run.run(self.0.command())?;
+        users::require_written(&run.plan.target, &reply)?;
+        Ok(())
+    }
+}
+
+/// The step for the users that mqctl has created and that the profile no longer lists.
+pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
+    let names: Vec<&str> = change
+        .drift
+        .iter()
+        .filter(|difference| difference.kind == DriftKind::RemovedUser)
+        .filter_map(|difference| difference.found.as_deref())
+        .collect();
+    if names.is_empty() {
+        return None;
+    }
+
+    let list = names.join(", ");
+    let detail =
+        format!("{list}: no longer in `users`; closes their connections, keeps durable queues");
+    let step = Step::destroys(format!("delete {}", count(names.len(), "user")), detail)
+        .run(users::delete(&change.release.target, &names))
+        .done(format!("users deleted: {list}"));
+    Some(step)
+}
+
+pub(crate) fn warning(change: &ReleaseChange<'_>) -> Option<Text> {
+    let warning = match &change.state.users {
+        None if change.statuses().next().is_some() => return None,
+        None => {
+            let reason = change.answers().find_map(|(_, answer)| answer.as_ref().err())?;
+            format!("no broker answered, so the plan may lack changes of users: {reason}")
+        }
+        Some(UserState { report: Err(reason), passwords: None, .. }) => {
+            format!("{reason}; the plan repairs the brokers and leaves all users as they are")
+        }
+        Some(UserState { report: Err(reason), .. }) => {
+            format!("`users` was not compared with the brokers: {reason}")
+        }
+        Some(UserState { report: Ok(_), .. }) => {
+            let backends = change.statuses().find_map(BrokerStatus::external_login)?;
+            format!(
+                "`users` cannot log in: \
+                 the brokers use only other authentication backends ({backends})"
+            )
+        }
+    };
+    Some(warning.into())
+}
+
+/// Whether the brokers have the user with the tags and the permissions of the profile.
+pub(crate) fn has_desired_access(
+    user: &ApplicationUser,
+    report: &UserReport,
+    target: &Target,
+) -> bool {
+    report.existing.iter().any(|existing| {
+        existing.name == user.name
+            && describe_tags(user, existing, &users::owner_tag(target)).is_none()
+            && describe_permissions(user, &existing.permissions).is_empty()
+    })
+}
+
+fn new_vhosts(desired: &[ApplicationUser], report: &UserReport) -> Vec<String> {
+    let lines: BTreeSet<String> = desired
+        .iter()
+        .flat_map(|user| &user.permissions)
+        .filter(|permission| !report.vhosts.contains(&permission.vhost))
+        .map(|permission| format!("+ virtual host `{}`", permission.vhost))
+        .collect();
+    lines.into_iter().collect()
+}
+
+/// A line for each virtual host in which connected clients of the user may lose access.
+fn restrictions_in_use(user: &ApplicationUser, report: &UserReport) -> Vec<String> {
+    let name = &user.name;
+    let existing = report.existing.iter().filter(|other| other.name == *name);
+
+    let mut lines = Vec::new();
+    for old in existing.flat_map(|existing| &existing.permissions) {
+        let new = user.permissions.iter().find(|new| new.vhost == old.vhost);
+        let is_restricted = new.is_none_or(|new| {
+            may_restrict(&old.configure, &new.configure)
+                || may_restrict(&old.write, &new.write)
+                || may_restrict(&old.read, &new.read)
+        });
+
+        let clients = ClientFilter { user: Some(name.clone()), vhost: Some(old.vhost.clone()) };
+        if is_restricted && let Some(usage) = report.connections.describe_use(&clients) {
+            lines.push(format!("! user `{name}` may lose access in `{}`, and {usage}", old.vhost));
+        }
+    }
+    lines
+}
+
+/// The lines of the plan for one user. There are none if the brokers have it as desired.
+fn describe_user(user: &ApplicationUser, report: Option<&UserReport>, owner: &str) -> Vec<String> {
+    let Some(report) = report else { return describe_new_user(user, '?') };
+
+    match report.existing.iter().find(|other| other.name == user.name) {
+        Some(existing) => describe_changed_user(user, existing, owner),
+        None => describe_new_user(user, '+'),
+    }
+}
+
+fn describe_new_user(user: &ApplicationUser, sign: char) -> Vec<String> {
+    let mut line = format!("{sign} user `{}`: {}", user.name, user.password);
+    if !user.tags.is_empty() {
+        line += &format!(", tags [{}]", user.tags.join(", "));
+    }
+
+    let mut lines = vec![line];
+    lines.extend(describe_permissions(user, &[]));
+    lines
+}
+
+fn describe_changed_user(
+    user: &ApplicationUser,
+    existing: &ExistingUser,
+    owner: &str,
+) -> Vec<String> {
+    let name = &user.name;
+    let tag_change = describe_tags(user, existing, owner);
+    let keeps_tags = tag_change.is_none() && !user.tags.is_empty();
+
+    let mut lines = Vec::new();
+    if !existing.login {
+        lines.push(format!("~ user `{name}`: {}; the old one stops working", user.password));
+    }
+    lines.extend(tag_change);
+    lines.extend(describe_permissions(user, &existing.permissions));
+    if lines.is_empty() {
+        return lines;
+    }
+
+    // A new password hands over all that the user may do, so the plan shows the unchanged rest too.
+    if keeps_tags {
+        lines.push(format!("= user `{name}`: tags [{}]", user.tags.join(", ")));
+    }
+    for kept in user.permissions.iter().filter(|new| existing.permissions.contains(new)) {
+        lines.push(format!("= {}", describe_permission(user, kept)));
+    }
+    lines
+}
+
+/// `owner` is the tag by which mqctl marks its users. The profile does not list it.
+fn describe_tags(user: &ApplicationUser, existing: &ExistingUser, owner: &str) -> Option<String> {
+    let old: BTreeSet<&str> =
+        existing.tags.iter().map(String::as_str).filter(|tag| *tag != owner).collect();
+    let new: BTreeSet<&str> = user.tags.iter().map(String::as_str).collect();
+    if old == new {
+        return None;
+    }
+
+    let old = Vec::from_iter(old).join(", ");
+    let new = Vec::from_iter(new).join(", ");
+    Some(format!("~ user `{}`: tags [{old}] -> [{new}]", user.name))
+}
+
+fn describe_permissions(user: &ApplicationUser, existing: &[VhostPermission]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for new in &user.permissions {
+        match existing.iter().find(|old| old.vhost == new.vhost) {
+            None => lines.push(format!("+ {}", describe_permission(user, new))),
+            Some(old) if old != new => {
+                lines.push(format!("~ {} -> {}", describe_permission(user, old), patterns(new)));
+            }
+            Some(_) => {}
+        }
+    }
+
+    for old in existing {
+        if user.permissions.iter().all(|new| new.vhost != old.vhost) {
+            lines.push(format!("- {}", describe_permission(user, old)));
+        }
+    }
+    lines
+}
+
+fn describe_permission(user: &ApplicationUser, permission: &VhostPermission) -> String {
+    format!("user `{}` in `{}`: {}", user.name, permission.vhost, patterns(permission))
+}
+
+fn patterns(permission: &VhostPermission) -> String {
+    let VhostPermission { configure, write, read, .. } = permission;
+    format!("configure '{configure}', write '{write}', read '{read}'")
+}

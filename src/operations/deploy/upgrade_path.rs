@@ -1,0 +1,298 @@
+//! Upgrades that need feature flags first, or intermediate versions of RabbitMQ.
+//!
+//! The first version step is an ordinary upgrade with all its checks, and includes all other
+//! changes of the profile. Each later step changes only the image tag. mqctl records each version
+//! that has booted, so the next run continues there.
+
+use std::time::Duration;
+
+use anyhow::Result;
+
+use super::planner;
+use super::release_change::ReleaseChange;
+use crate::engine::{Action, Condition, Plan, Step};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::helm;
+use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::live::preview::render::chart_values;
+use crate::live::refusals::refusal;
+use crate::live::state::{ClusterState, PodState};
+use crate::operations::brokers::{login, roll};
+use crate::operations::credentials::credentials_secret::CredentialsSecret;
+use crate::operations::profile_file::{self, edit};
+use crate::profile::{Image, Profile, Release};
+use crate::rabbitmq::versions::{self, LAST_WITH_MNESIA, Series, UpgradeError};
+use crate::system::units;
+use crate::text::mqctl;
+
+/// What may follow the version in a tag of the official image.
+const OFFICIAL_VARIANTS: [&str; 4] = ["", "-management", "-alpine", "-management-alpine"];
+
+/// Returns the image tag for `--to`, which names a series, a version or a whole tag.
+///
+/// # Errors
+/// `to` is no version, RabbitMQ has no upgrade path to it, or its tag in the profile's image is
+/// unknown.
+pub(crate) fn target_tag(
+    profile: &Profile,
+    state: &ClusterState,
+    to: &str,
+) -> Result<String, Failure> {
+    let Some(series) = parse_series(to) else {
+        let message = format!("`{to}` is not a version of RabbitMQ, such as 4.2");
+        return Err(Failure::before_changes(ErrorKind::Usage, message));
+    };
+    require_path(state, series)?;
+
+    let image = &profile.image;
+    let tag = if to == series.to_string() {
+        // A repeated command keeps the patch release that an earlier run has chosen.
+        let known =
+            [image.tag.as_str()].into_iter().chain(ready_tags(state)).chain(state.volume_image());
+        choose_tag(known, image, series)
+    } else if after_version(to).is_empty() {
+        variant(image).map(|variant| format!("{to}{variant}"))
+    } else {
+        Some(to.to_owned())
+    };
+
+    tag.ok_or_else(|| {
+        let message =
+            format!("mqctl does not know the tag of RabbitMQ {to} in `{}`", image.repository);
+        let hint = mqctl!["upgrade", profile.name, "--to", "TAG"]
+            .comment(format!("with a whole tag that begins with {series}"));
+        refusal(ErrorCode::VersionStep, &message).hint(hint)
+    })
+}
+
+/// The series in the value of `--to`, which must begin with a plain version of up to three numbers.
+fn parse_series(to: &str) -> Option<Series> {
+    let series = Series::parse(to)?;
+    let version = to.split(['-', '@']).next().unwrap_or_default();
+    let is_plain = version.starts_with(&series.to_string()) && version.split('.').count() <= 3;
+    is_plain.then_some(series)
+}
+
+fn require_path(state: &ClusterState, to: Series) -> Result<(), Failure> {
+    let newest = ready_tags(state).chain(state.volume_image()).filter_map(Series::parse).max();
+    let Some(from) = newest else { return Ok(()) };
+    if from == to || !versions::upgrade_path(from, to).is_empty() {
+        return Ok(());
+    }
+
+    let reason =
+        if from > to { UpgradeError::Downgrade } else { UpgradeError::NotInOneStep(Vec::new()) };
+    Err(refusal(ErrorCode::VersionStep, &format!("`--to`: from {from} to {to}: {reason}")))
+}
+
+fn ready_tags(state: &ClusterState) -> impl Iterator<Item = &str> {
+    state.pods.iter().filter(|pod| pod.state == PodState::Ready).filter_map(|pod| pod.tag())
+}
+
+/// Begins the plan with the step that writes the new version to the profile. The profile is then
+/// never older than a broker, wherever the plan is interrupted.
+pub(crate) fn write_profile_first(plan: &mut Plan, profile: &Profile, text: String) {
+    let line = profile.line_for_tag(&profile.image.tag);
+    plan.steps.insert(0, edit::write_profile(profile, line, text));
+
+    let path = profile.path.display();
+    plan.next_steps.push(format!("{path} has the new version; commit it if it is in Git").into());
+}
+
+/// Plans to wait for a version step which Kubernetes still rolls out after mqctl was interrupted.
+/// The remaining steps depend on the answers of all brokers.
+pub(super) fn await_rollout(
+    release: &Release,
+    state: &ClusterState,
+    timeout: Duration,
+) -> Option<Plan> {
+    let profile = &release.profile;
+    let set = state.stateful_set.as_ref()?;
+    if set.all_ready() || state.journal.recovery.is_some() || set.replicas != profile.replicas {
+        return None;
+    }
+
+    let tag = state.image_tag().filter(|tag| state.is_other_series(tag))?;
+    let has_begun = !set.settled || state.pods.iter().any(|pod| pod.tag() == Some(tag));
+    // A pod that cannot start needs a change instead of a wait.
+    let is_stuck = state
+        .pods
+        .iter()
+        .any(|pod| pod.needs_recreation() || matches!(pod.state, PodState::Rejected(_)));
+    if !has_begun || is_stuck || Series::parse(tag)? > Series::parse(&profile.image.tag)? {
+        return None;
+    }
+
+    let detail = "an earlier run began it; then mqctl plans the remaining steps";
+    let step = Step::reads(format!("rollout of {tag}"), detail)
+        .wait(Condition::AllReady)
+        .done(format!("all brokers run {tag}"));
+    Some(Plan {
+        summary: profile_file::about(profile),
+        timeout,
+        ..Plan::new("upgrade", release, state, vec![step])
+    })
+}
+
+/// Returns the release once for each version step, with the image tag of that step. The last one is
+/// the profile's. `chosen_tags` are the values of `--via`.
+///
+/// # Errors
+/// The tag of an intermediate version is unknown, or a chosen tag is not on the upgrade path.
+pub(super) fn releases(
+    release: &Release,
+    state: &ClusterState,
+    chosen_tags: &[String],
+) -> Result<Vec<Release>> {
+    let image = &release.profile.image;
+    let from = state.volume_image().and_then(Series::parse);
+    let Some((from, to)) = from.zip(Series::parse(&image.tag)) else {
+        return Ok(vec![release.clone()]);
+    };
+    let mut intermediate = versions::upgrade_path(from, to);
+    intermediate.pop();
+
+    for tag in chosen_tags {
+        // An earlier run of the same command may have passed some of the versions.
+        let is_on_path = Series::parse(tag)
+            .is_some_and(|series| series <= from || intermediate.contains(&series));
+        if !is_on_path {
+            let message =
+                format!("`--via {tag}` is not an intermediate version from {from} to {to}");
+            let hint = mqctl!["upgrade", release.profile.name, "--to", to, "--dry-run"]
+                .comment("shows the upgrade path");
+            return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
+        }
+    }
+
+    let newest_running = ready_tags(state).filter_map(Series::parse).max();
+    intermediate.retain(|series| Some(*series) >= newest_running);
+
+    let mut releases = Vec::new();
+    for series in intermediate {
+        let known = chosen_tags.iter().map(String::as_str).chain(ready_tags(state));
+        let mut step = release.clone();
+        step.profile.image.tag =
+            choose_tag(known, image, series).ok_or_else(|| unknown_tag(image, series))?;
+        releases.push(step);
+    }
+    releases.push(release.clone());
+    Ok(releases)
+}
+
+/// The first of the `known` tags that has this series, or else its tag in the same variant of the
+/// official image. A mirror may lack that tag.
+fn choose_tag<'a>(
+    mut known: impl Iterator<Item = &'a str>,
+    image: &Image,
+    series: Series,
+) -> Option<String> {
+    if let Some(tag) = known.find(|tag| Series::parse(tag) == Some(series)) {
+        return Some(tag.to_owned());
+    }
+
+    let repository =
+        image.repository.trim_start_matches("docker.io/").trim_start_matches("library/");
+    if repository != Image::REPOSITORY {
+        return None;
+    }
+    Some(format!("{}{}", versions::default_version(series)?, variant(image)?))
+}
+
+/// The end of the tag if it names a variant of the official image, such as `-management`.
+fn variant(image: &Image) -> Option<&str> {
+    let end = after_version(&image.tag);
+    OFFICIAL_VARIANTS.contains(&end).then_some(end)
+}
+
+fn after_version(tag: &str) -> &str {
+    tag.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.')
+}
+
+fn unknown_tag(image: &Image, series: Series) -> Failure {
+    let Image { repository, tag } = image;
+    let message = format!(
+        "the upgrade to {tag} needs RabbitMQ {series} first, \
+         and mqctl does not know its tag in `{repository}`"
+    );
+    refusal(ErrorCode::VersionStep, &message)
+        .hint(format!("add --via TAG with a tag that begins with {series}"))
+}
+
+/// The series that all brokers run, if the plan may enable its feature flags before the first
+/// version step.
+pub(super) fn series_to_prepare(change: &ReleaseChange<'_>) -> Option<Series> {
+    if !change.opt_ins.feature_flags {
+        return None;
+    }
+
+    let mut running = change
+        .answers()
+        .map(|(_, answer)| Series::parse(answer.as_ref().ok()?.version.as_deref()?));
+    let from = running.next()??;
+    let to = Series::parse(&change.release.profile.image.tag)?;
+    (to > from && running.all(|series| series == Some(from))).then_some(from)
+}
+
+/// Enables the feature flags for the first version step, unless they are enabled already.
+pub(super) fn prepare_first_step(change: &ReleaseChange<'_>) -> Option<Step> {
+    let from = series_to_prepare(change)?;
+    let is_prepared = change.statuses().all(|status| {
+        status.flags_off.as_ref().is_some_and(Vec::is_empty)
+            && (from != LAST_WITH_MNESIA || status.khepri == Some(true))
+    });
+    if is_prepared {
+        return None;
+    }
+
+    // An earlier step may have rolled the release back, which restarts pods.
+    let mut step = enable_flags(change, from);
+    step.actions.insert(0, Action::Wait(Condition::AllReady));
+    Some(step)
+}
+
+/// The steps from the first intermediate version to the version of the profile.
+pub(super) fn later_steps(change: &ReleaseChange<'_>) -> Vec<Step> {
+    let mut steps = Vec::new();
+    let mut previous = change.release;
+    for release in change.later {
+        if let Some(from) = Series::parse(&previous.profile.image.tag) {
+            steps.push(enable_flags(change, from));
+        }
+        steps.push(change_image(change, release));
+        steps.push(login::log_in(release));
+        previous = release;
+    }
+    steps
+}
+
+fn enable_flags(change: &ReleaseChange<'_>, series: Series) -> Step {
+    let enable = |flag| kubectl::enable_feature_flag(&change.release.target, flag, change.timeout);
+
+    let detail = "all stable feature flags; cannot be undone";
+    let mut step = Step::changes(format!("enable flags of {series}"), detail).run(enable("all"));
+    if series == LAST_WITH_MNESIA {
+        let effect = "the metadata moves from Mnesia to Khepri, and cannot move back".to_owned();
+        step = step.effects(vec![effect]).run(enable("khepri_db"));
+    }
+    step.done(format!("feature flags of {series} enabled"))
+}
+
+fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
+    let Release { profile, target, names } = release;
+    let tag = &profile.image.tag;
+    let secret =
+        CredentialsSecret { release, tag, recorded: None, next: None, is_next_in_use: false };
+    let values = profile.values_for_stdin(&chart_values(profile, change.state));
+    let detail = format!("image {tag}; restarts {}", units::count(profile.replicas, "broker"));
+
+    let step = roll::by_controller(change.state, Step::changes("helm upgrade", detail));
+    planner::with_chart(step, change)
+        .run(kubectl::apply(target, &[Kind::Secret.named(&names.secret)], secret.manifest()))
+        .run(helm::upgrade_install(target, &change.chart, values, profile.timeouts.install))
+        .wait(Condition::AllReady)
+        .run(kubectl::note_boot(target, &names.secret, tag))
+        .done(format!("all brokers run {tag}"))
+}

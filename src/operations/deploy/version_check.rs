@@ -1,0 +1,317 @@
+//! Checks whether the profile's RabbitMQ version may use the existing volumes.
+
+use std::fmt::Display;
+
+use serde_json::Value;
+
+use super::release_change::{Operation, ReleaseChange};
+use super::upgrade_path;
+use crate::chart::ChartRef;
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::live::refusals::refusal;
+use crate::rabbitmq::versions::{self, BrokerVersion, Series, UpgradeError};
+use crate::rabbitmq::{BrokerStatus, Detail};
+use crate::system::units::named;
+use crate::text::{Text, mqctl, text};
+
+/// The first series without mirrored classic queues. Source: RabbitMQ 4.0 release notes.
+const ENDS_MIRRORING: Series = Series(4, 0);
+
+/// The first series that refuses to boot while a queue is neither durable nor exclusive, unless its
+/// configuration permits such queues.
+/// Source: RabbitMQ, deprecated feature `transient_nonexcl_queues`.
+const DENIES_TRANSIENT: Series = Series(4, 3);
+const PERMIT_TRANSIENT: &str = "deprecated_features.permit.transient_nonexcl_queues = true";
+
+/// A broker that has booted. The others do not count, because they have not written a newer format
+/// to their volumes.
+struct Broker<'a> {
+    pod: &'a str,
+    /// For example `4.0.5`.
+    version: &'a str,
+    series: Series,
+    status: &'a BrokerStatus,
+}
+
+impl<'a> Broker<'a> {
+    fn from_status(pod: &'a str, status: &'a BrokerStatus) -> Option<Self> {
+        if status.running != Some(true) {
+            return None;
+        }
+        let version = status.version.as_deref()?;
+        Some(Self { pod, version, series: Series::parse(version)?, status })
+    }
+
+    fn version_and_flags(&self) -> BrokerVersion<'a> {
+        BrokerVersion {
+            series: self.series,
+            khepri: self.status.khepri == Some(true),
+            disabled: self.status.flags_off.as_deref().unwrap_or_default(),
+        }
+    }
+}
+
+/// Refuses a RabbitMQ version that may not use the existing volumes. For example, 4.3 destroys the
+/// metadata of a 4.0 cluster on Mnesia while every pod stays ready. Another patch release of the
+/// same series is harmless.
+pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
+    let desired_tag = &change.release.profile.image.tag;
+    let desired_series = Series::parse(desired_tag);
+    let brokers: Vec<Broker<'_>> = change
+        .answers()
+        .filter_map(|(pod, answer)| Broker::from_status(pod, answer.as_ref().ok()?))
+        .collect();
+
+    if desired_series.is_some_and(|desired| brokers.iter().any(|broker| broker.series > desired)) {
+        return Some(unsupported(change, &brokers, &UpgradeError::Downgrade));
+    }
+
+    // Another tool has made the version step already.
+    let runs_desired_tag = change.state.pods.iter().any(|pod| pod.tag() == Some(desired_tag));
+    if change.opt_ins.without_chart && runs_desired_tag {
+        return None;
+    }
+
+    let existing_tag = change.state.volume_image()?;
+    let is_same_series = desired_series.is_some() && Series::parse(existing_tag) == desired_series;
+    if existing_tag == desired_tag || is_same_series {
+        return None;
+    }
+
+    match change.operation {
+        Operation::Install => Some(needs_upgrade(change, existing_tag)),
+        Operation::Upgrade { .. } => refused_version_step(change, &brokers),
+    }
+}
+
+/// What the brokers must report before this upgrade.
+pub(super) fn needed_details(change: &ReleaseChange<'_>) -> Vec<Detail> {
+    let mut details = Vec::new();
+    if reaches(change, ENDS_MIRRORING) {
+        details.push(Detail::Defined);
+    }
+    if reaches(change, DENIES_TRANSIENT) {
+        details.push(Detail::Transient);
+    }
+    details
+}
+
+/// Whether the upgrade begins before this series, and ends in it or later.
+fn reaches(change: &ReleaseChange<'_>, series: Series) -> bool {
+    let from = change.state.volume_image().and_then(Series::parse);
+    let to = Series::parse(&change.final_profile().image.tag);
+    from.is_some_and(|from| from < series) && to.is_some_and(|to| to >= series)
+}
+
+/// Refuses an installation on the volumes of another series.
+fn needs_upgrade(change: &ReleaseChange<'_>, existing_tag: &str) -> Failure {
+    let profile = &change.release.profile;
+    let message = format!(
+        "`{field}`: the volumes of `{release}` were written by {existing_tag}, not {desired_tag}",
+        field = version_field(change),
+        release = change.release.name(),
+        desired_tag = profile.image.tag,
+    );
+    let keep = Text::setting(profile.line_for_tag(existing_tag)).comment("in the profile");
+    let mut failure = refusal(ErrorCode::VersionStep, &message).hint(text![
+        keep,
+        "; or run ",
+        mqctl!["upgrade", profile.name]
+    ]);
+
+    if change.state.secret_annotations.booted.is_none() {
+        let purge = mqctl!["delete", profile.name, "--purge"];
+        failure = failure.hint(text![format!("if {existing_tag} never ran: "), purge]);
+    }
+    failure
+}
+
+/// Refuses an upgrade that RabbitMQ does not support from the versions that the brokers report.
+fn refused_version_step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+    let Some(to) = Series::parse(&change.release.profile.image.tag) else {
+        let reason = "mqctl cannot tell the RabbitMQ version from this tag";
+        let hint = "begin the tag with the version, such as 4.2.1-ours";
+        return Some(refuse(change, brokers, reason).hint(hint));
+    };
+    if brokers.is_empty() || brokers.len() != change.state.pods.len() {
+        let reason =
+            "not every broker answers, and the upgrade path depends on their metadata store";
+        return Some(lacks_answer(change, brokers, reason));
+    }
+
+    // If the plan enables the feature flags first, they count as enabled.
+    let before = brokers.iter().map(Broker::version_and_flags);
+    let before: Vec<BrokerVersion<'_>> = match upgrade_path::series_to_prepare(change) {
+        Some(_) => before.map(BrokerVersion::with_all_flags).collect(),
+        None => before.collect(),
+    };
+    if let Err(error) = versions::check_upgrade(&before, to) {
+        return Some(unsupported(change, brokers, &error));
+    }
+
+    early_patch(change, brokers)
+        .or_else(|| mirrored_queues(change, brokers))
+        .or_else(|| transient_queues(change, brokers))
+}
+
+/// Refuses to leave a series from a patch release that is too old, whether a broker runs it or
+/// `--via` names it.
+fn early_patch(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+    let (series, patch) = versions::MINIMUM_PATCH;
+    let leaves_series = Series::parse(&change.final_profile().image.tag)? > series;
+    // An upgrade that has begun must be able to finish.
+    let has_begun = brokers.iter().any(|broker| broker.series > series);
+    if !leaves_series || has_begun {
+        return None;
+    }
+
+    let running = brokers.iter().map(|broker| broker.version);
+    let planned = [change.release].into_iter().chain(change.later);
+    let early = running
+        .chain(planned.map(|release| release.profile.image.tag.as_str()))
+        .find(|version| versions::is_below_minimum_patch(version))?;
+
+    let reason = format!("the step after {series} needs {series}.{patch} or later, not {early}");
+    let last_patch = versions::default_version(series)?;
+    let upgrade = mqctl!["upgrade", change.release.profile.name, "--to", last_patch];
+    Some(refuse(change, brokers, reason).hint(upgrade.comment("first")))
+}
+
+fn mirrored_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+    // An upgrade that has begun must be able to finish.
+    let has_begun = brokers.iter().any(|broker| broker.series >= ENDS_MIRRORING);
+    if !reaches(change, ENDS_MIRRORING) || has_begun {
+        return None;
+    }
+
+    let policies =
+        brokers.iter().find_map(|broker| broker.status.defined.as_ref()?["policies"].as_array());
+    let Some(policies) = policies else {
+        let reason = "no broker lists its policies, and RabbitMQ 4 does not mirror queues";
+        return Some(lacks_answer(change, brokers, reason));
+    };
+
+    let mirroring: Vec<String> = policies
+        .iter()
+        .filter(|policy| !policy["definition"]["ha-mode"].is_null())
+        .filter_map(|policy| policy["name"].as_str())
+        .map(|name| format!("`{name}`"))
+        .collect();
+    if mirroring.is_empty() {
+        return None;
+    }
+
+    let reason = format!(
+        "RabbitMQ 4 keeps only one copy of the queues that these policies mirror: {}",
+        named(&mirroring)
+    );
+    let hint =
+        "use quorum queues where you need copies, then remove the `ha-` keys from the policies";
+    Some(refuse(change, brokers, reason).hint(hint))
+}
+
+fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+    let profile = &change.release.profile;
+
+    // Each chart has its own value for the configuration, so the line may be anywhere.
+    let values = Value::Object(profile.values.clone()).to_string();
+    let is_permitted = values.replace(' ', "").contains(&PERMIT_TRANSIENT.replace(' ', ""));
+    if !reaches(change, DENIES_TRANSIENT) || is_permitted {
+        return None;
+    }
+
+    if brokers.iter().all(|broker| broker.status.transient.is_none()) {
+        let reason = "no broker lists its queues, and RabbitMQ 4.3 refuses transient ones";
+        return Some(lacks_answer(change, brokers, reason));
+    }
+    let queues = brokers
+        .iter()
+        .filter_map(|broker| broker.status.transient.as_ref())
+        .find(|queues| !queues.is_empty())?;
+
+    let queues: Vec<String> = queues.iter().map(|name| format!("`{name}`")).collect();
+    let reason = format!(
+        "the new brokers may refuse to boot with queues that are neither durable nor exclusive: {}",
+        named(&queues)
+    );
+    let hint = if profile.has_shortcut("configuration") {
+        Text::setting(PERMIT_TRANSIENT).comment("add this line to `configuration`")
+    } else if profile.chart == ChartRef::Builtin {
+        Text::setting(format!("values: {{configuration: \"{PERMIT_TRANSIENT}\"}}"))
+            .comment("in the profile")
+    } else {
+        Text::setting(PERMIT_TRANSIENT).comment("in rabbitmq.conf, through `values` in the profile")
+    };
+    Some(refuse(change, brokers, reason).hint(hint))
+}
+
+fn unsupported(
+    change: &ReleaseChange<'_>,
+    brokers: &[Broker<'_>],
+    error: &UpgradeError,
+) -> Failure {
+    let profile = &change.release.profile;
+    let is_impossible = match error {
+        UpgradeError::Downgrade | UpgradeError::ExperimentalKhepri => true,
+        UpgradeError::NotInOneStep(path) => path.is_empty(),
+        UpgradeError::FlagsDisabled(_) | UpgradeError::MnesiaToKhepri => false,
+    };
+
+    // If the flags were allowed, the brokers run different series and must finish that version step
+    // first.
+    let hint = if is_impossible || change.opt_ins.feature_flags {
+        let line = profile.line_for_tag(tag_of_newest(change, brokers));
+        Text::setting(line).comment("in the profile")
+    } else {
+        mqctl!["upgrade", profile.name, "--enable-feature-flags"]
+            .comment("plans all necessary steps")
+    };
+    refuse(change, brokers, error).hint(hint)
+}
+
+/// Refuses the upgrade because a check lacks the answer of the brokers.
+fn lacks_answer(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: &str) -> Failure {
+    refuse(change, brokers, reason)
+        .hint(mqctl!["status", change.release.profile.name])
+        .code(ErrorCode::NotWhole)
+}
+
+fn refuse(change: &ReleaseChange<'_>, brokers: &[Broker<'_>], reason: impl Display) -> Failure {
+    let field = version_field(change);
+    let versions = describe_versions(change, brokers);
+    refusal(ErrorCode::VersionStep, &format!("`{field}`: {versions}: {reason}"))
+}
+
+/// The field of the profile that sets the version.
+fn version_field(change: &ReleaseChange<'_>) -> &'static str {
+    if change.release.profile.has_version { "version" } else { "image.tag" }
+}
+
+/// `from 4.0.5-management to 4.2.1-management`. If a broker runs another series than the recorded
+/// one, the text names the version of each broker instead.
+fn describe_versions(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> String {
+    let desired = &change.final_profile().image.tag;
+    let existing = change.state.volume_image().unwrap_or_default();
+    if brokers.iter().all(|broker| Some(broker.series) == Series::parse(existing)) {
+        return format!("from {existing} to {desired}");
+    }
+
+    let running: Vec<String> =
+        brokers.iter().map(|broker| format!("`{}` runs {}", broker.pod, broker.version)).collect();
+    format!("to {desired} while {}", running.join(", "))
+}
+
+/// The tag that the newest broker was most likely started with, or its plain version.
+fn tag_of_newest<'a>(change: &'a ReleaseChange<'_>, brokers: &'a [Broker<'_>]) -> &'a str {
+    let state = change.state;
+    let Some(newest) = brokers.iter().max_by_key(|broker| broker.series) else {
+        return state.volume_image().unwrap_or_default();
+    };
+
+    [state.secret_annotations.tag.as_deref(), state.volume_image()]
+        .into_iter()
+        .flatten()
+        .find(|tag| Series::parse(tag) == Some(newest.series))
+        .unwrap_or(newest.version)
+}

@@ -1,0 +1,183 @@
+//! Waits for the address of the Service for clients outside the cluster, and connects to it. If
+//! there is no address, explains why.
+
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use serde_json::Value;
+
+use crate::chart::ResourceNames;
+use crate::diagnosis::drift::exposure::missing_address;
+use crate::engine::execution::Execution;
+use crate::engine::report::Finding;
+use crate::engine::{Task, wait};
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::pod::Pod;
+use crate::kube::objects::{self, Service};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::observe::events;
+use crate::live::state::external_service::ExternalAddress;
+use crate::profile::exposure::host_port;
+use crate::system::network;
+use crate::system::units::format_duration;
+use crate::text::mqctl;
+use crate::ui::output;
+use crate::ui::page::Page;
+
+/// The time limit for the first successful connection. After a Service gets its address, the nodes
+/// still set up their network rules, and the load balancer checks the health of its targets.
+const FIRST_ANSWER_LIMIT: Duration = Duration::from_secs(15);
+
+/// Waits for the external address of a Service, and then tests it from this computer.
+///
+/// It fails if the Service has no address within the time limit (exit 75) or not the requested one
+/// (exit 78), if the user presses Ctrl-C, or if the API server stays unreachable.
+#[derive(Debug)]
+pub(super) struct AddressCheck {
+    pub(super) service: String,
+    /// The profile's name, for a hint.
+    pub(super) profile: String,
+    pub(super) username: String,
+    pub(super) timeout: Duration,
+}
+
+impl Task for AddressCheck {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        Vec::new()
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let address = self.wait_for_address(run)?;
+        let answers = self.try_connect(run, &address)?;
+
+        run.report.set(ReachableAddress { address, username: self.username.clone(), answers });
+        Ok(())
+    }
+
+    fn is_wait(&self) -> bool {
+        true
+    }
+}
+
+impl AddressCheck {
+    fn wait_for_address(&self, run: &Execution<'_>) -> Result<ExternalAddress> {
+        let mut last = None;
+        wait::poll(run, self.timeout, || {
+            let Some((service, address)) = self.fetch_service(run)? else { return Ok(None) };
+            // After a change of the requested address, the Service keeps its old one for a while.
+            let is_done = address.is_some() && service.unassigned_ip().is_none();
+            last = Some((service, address));
+            Ok(Some(is_done))
+        })?;
+
+        let (service, address) = last.ok_or_else(|| anyhow!("mqctl could not read the Service"))?;
+        let Some(address) = address else {
+            return Err(self.explain_no_address(run, &service)?.into());
+        };
+        if let Some(difference) = missing_address(&service, &run.plan.target) {
+            let failure = Failure::new(ErrorKind::Mismatch, difference.message);
+            return Err(failure.hint(difference.remedy.text()).into());
+        }
+        Ok(address)
+    }
+
+    /// Reads the Service once, and its address if it has one. Also reads the pods, because clients
+    /// reach a NodePort Service at the nodes that the brokers run on.
+    fn fetch_service(
+        &self,
+        run: &Execution<'_>,
+    ) -> Result<Option<(Service, Option<ExternalAddress>)>> {
+        let mut wanted = vec![format!("service/{}", self.service)];
+        wanted.extend(run.plan.names.pods.iter().map(|pod| format!("pod/{pod}")));
+        let get = kubectl::get(&run.plan.target, &wanted);
+        let Some(items) = wait::fetch_objects(run, &get)? else { return Ok(None) };
+        let (services, pods): (Vec<Value>, Vec<Value>) =
+            items.into_iter().partition(|object| objects::kind(object) == "Service");
+
+        let mut nodes = Vec::new();
+        for pod in &pods {
+            nodes.extend(objects::read::<Pod>(pod)?.status.host_ip);
+        }
+        nodes.dedup();
+
+        let service = match services.first() {
+            Some(service) => objects::read(service)?,
+            None => Service::default(),
+        };
+        let address = ExternalAddress::from_service(&service, &nodes);
+        Ok(Some((service, address)))
+    }
+
+    /// The newest event of the Service gives the reason. If a LoadBalancer Service has no event,
+    /// the cluster has no controller for it.
+    fn explain_no_address(&self, run: &Execution<'_>, service: &Service) -> Result<Failure> {
+        let reply = run.run(&kubectl::list_all(&run.plan.target, "events"))?;
+        let event = events::newest_message(&objects::read_all(&reply)?, &service.metadata.uid);
+
+        let is_node_port = service.service_type() == "NodePort";
+        let reason = match event.as_deref() {
+            Some(message) => message,
+            None if is_node_port => "no broker runs on any node",
+            None => {
+                "the cluster has no load balancer; \
+                 kind, k3d and bare metal need one to be installed"
+            }
+        };
+        let hint = if is_node_port {
+            mqctl!["doctor", self.profile].into()
+        } else {
+            mqctl!["expose", self.profile, "--type", "NodePort"].comment("needs no load balancer")
+        };
+
+        let waited = format_duration(self.timeout);
+        let message = format!("`{}` has no address after {waited}: {reason}", self.service);
+        Ok(Failure::new(ErrorKind::TimedOut, message)
+            .hint(hint)
+            .hint("run the same command again to wait longer"))
+    }
+
+    /// Returns whether a broker answers at the address. If none does, that is only a warning,
+    /// because a firewall may block this computer and not the clients.
+    fn try_connect(&self, run: &Execution<'_>, address: &ExternalAddress) -> Result<bool> {
+        let (host, port, speaks_amqp) = address.test_address();
+        let mut last_error = None;
+        let answers = wait::poll(run, self.timeout.min(FIRST_ANSWER_LIMIT), || {
+            last_error = network::check_listener(host, port, speaks_amqp).err();
+            Ok(Some(last_error.is_none()))
+        })?;
+
+        if !answers {
+            let from = match network::local_address(host, port) {
+                Some(local) => local.to_string(),
+                None => "here".to_owned(),
+            };
+            output::print_warning(format!(
+                "cannot connect to {to} from {from}: {reason}; test it from a client's network",
+                to = host_port(host, port),
+                reason = last_error.unwrap_or_default(),
+            ));
+        }
+        Ok(answers)
+    }
+}
+
+/// The address of a release for clients outside the cluster, and whether mqctl could connect to it.
+struct ReachableAddress {
+    address: ExternalAddress,
+    username: String,
+    answers: bool,
+}
+
+impl Finding for ReachableAddress {
+    fn to_json(&self) -> Option<(&'static str, Value)> {
+        let mut json = self.address.to_json(&self.username);
+        json["answers"] = self.answers.into();
+        Some(("exposed", json))
+    }
+
+    fn result(&self) -> Option<Page> {
+        Some(format!("external address: {}", self.address.urls(&self.username).join("   ")).into())
+    }
+}

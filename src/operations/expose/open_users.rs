@@ -1,0 +1,57 @@
+//! Refuses to expose a broker to a network if anyone can log in as one of its users.
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::live::state::ClusterState;
+use crate::profile::Release;
+use crate::rabbitmq::open_users;
+use crate::system::secret::SecretStore;
+use crate::text::printable::one_line;
+use crate::text::{Text, mqctl};
+
+/// Asks a ready broker for users that anyone can log in as. Returns a warning if no broker answers.
+///
+/// # Errors
+/// Such users exist, apart from `ignored`: exit 78, nothing changed.
+pub(crate) fn refuse(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+    ignored: &[&str],
+) -> Result<Option<Text>> {
+    let Release { profile, target, .. } = release;
+    let pod = state.ready().next();
+    let mut users = None;
+    if let Some(pod) = pod {
+        let query = open_users::query(target, pod);
+        users = open_users::read(&context.tools.run(&query, &SecretStore::default())?);
+    }
+    context.stop_if_interrupted()?;
+
+    let Some((pod, mut users)) = pod.zip(users) else {
+        return Ok(Some(Text::from(
+            "no broker answered whether a user has its own name or a well-known default as its \
+             password",
+        )));
+    };
+    users.retain(|user| !ignored.contains(&user.as_str()));
+    let Some(first) = users.first() else { return Ok(None) };
+
+    let names: Vec<String> = users.iter().map(|user| format!("`{}`", one_line(user))).collect();
+    let message = format!(
+        "everyone can log in to `{}` as {}: the password is the user name or a well-known default",
+        target.release,
+        names.join(", ")
+    );
+    let ctl = mqctl!["ctl", profile.name, "--broker", pod, "--"];
+    let hint = if *first == profile.credentials.username {
+        mqctl!["credentials", "rotate", profile.name].into()
+    } else if first == "guest" {
+        ctl.args(["delete_user", first]).into()
+    } else {
+        ctl.args(["change_password", "--", first]).comment("asks for the new password")
+    };
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
+}

@@ -1,0 +1,4 @@
+//! Gets a Helm release back into a state that Helm can work on.
+
+pub(crate) mod pending;
+pub(crate) mod repair_record;

@@ -1,0 +1,145 @@
+//! A release whose last Helm operation never ended: Helm was killed, or still runs.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use jiff::Timestamp;
+
+use crate::engine::Step;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::helm::{self, HelmRelease};
+use crate::kube::kubectl;
+use crate::live::Live;
+use crate::live::state::ClusterState;
+use crate::operations::brokers::removal;
+use crate::profile::{Profile, Release};
+use crate::text::mqctl;
+
+/// After this time Helm is considered dead, unless the profile gives an installation more time.
+const LONGEST_OPERATION: Duration = Duration::from_secs(600);
+
+/// Cleans up after a killed Helm. It leaves the status `pending-…`, and every later Helm command
+/// refuses to change such a release. `removes_brokers` says that the plan scales the StatefulSet
+/// down before this step.
+///
+/// # Errors
+/// The release has to be uninstalled, and Kubernetes would delete its volumes.
+pub(crate) fn clear(state: &Live, removes_brokers: bool) -> Result<Option<Step>, Failure> {
+    let target = state.target();
+    let Some(release) = state.release.get().filter(|release| release.pending()) else {
+        return Ok(None);
+    };
+    let HelmRelease { revision, status, .. } = release;
+    let cause = format!("Helm was interrupted at revision {revision} (`{status}`)");
+
+    // A rollback to the old StatefulSet would change the same immutable fields for which it is
+    // being recreated. During a version step, it would start the old version on volumes that the
+    // new one has written. With another number of brokers, it would cut off members, or start
+    // brokers that the cluster has forgotten.
+    let is_rollback_harmful = was_recreating(state)
+        || state.image_tag().is_some_and(|tag| state.is_other_series(tag))
+        || removes_brokers
+        || state.rollback_may_scale;
+
+    let step = if release.needs_uninstall() {
+        let detail = format!("{cause}; deletes pods and Services, keeps volumes");
+        removal::uninstall(state, Step::changes("uninstall the release", detail))?
+    } else if is_rollback_harmful {
+        let detail = format!("{cause}; keeps all other objects");
+        Step::changes("delete the Helm release record", detail)
+            .run(kubectl::delete(target, &[helm::record_name(target, revision)]).or_of_chart())
+            .done("Helm release record deleted")
+    } else {
+        let detail = format!(
+            "{cause}; to the previous revision; restarts pods that differ from it, keeps volumes"
+        );
+        removal::roll_back(state, Step::changes("roll back the release", detail))
+            .done("release rolled back")
+    };
+    Ok(Some(step))
+}
+
+/// Whether an upgrade was interrupted while it recreated the StatefulSet.
+pub(crate) fn was_recreating(state: &ClusterState) -> bool {
+    state.journal.saved_stateful_set.is_some()
+}
+
+/// Refuses to continue if a Helm process may still run. It cannot if the mqctl process that has
+/// started it has ended, or if the operation began too long ago.
+///
+/// # Errors
+/// Another mqctl process holds the Lease, or Helm may run on its own: exit 75, nothing changed.
+pub(crate) fn require_no_running_helm(
+    release: &Release,
+    state: &ClusterState,
+    now: Timestamp,
+) -> Result<()> {
+    let Some(pending) = state.release.get().filter(|release| release.pending()) else {
+        return Ok(());
+    };
+
+    match &state.lease {
+        Some(lease) if lease.is_expired => Ok(()),
+        Some(lease) => Err(lease.held_error(release.name(), &release.profile.name).into()),
+        None if state.journal.operation.is_some() => Ok(()),
+        None if is_old(pending, &release.profile, now) => Ok(()),
+        None => Err(may_still_run(pending, release).into()),
+    }
+}
+
+/// Whether the operation began too long ago to still run.
+fn is_old(release: &HelmRelease, profile: &Profile, now: Timestamp) -> bool {
+    // Without a start time, the release would otherwise stay locked forever.
+    let Some(begun) = release.started_at() else { return true };
+
+    let longest = LONGEST_OPERATION.max(profile.timeouts.install);
+    now.as_second() - begun.as_second() > i64::try_from(longest.as_secs()).unwrap_or(i64::MAX)
+}
+
+fn may_still_run(pending: &HelmRelease, release: &Release) -> Failure {
+    let HelmRelease { status, revision, updated, .. } = pending;
+    let minute = updated.get(..16).unwrap_or(updated);
+    let message = format!(
+        "`{}` is {status} since {minute} (revision {revision}): \
+         another Helm process may still be running",
+        release.name()
+    );
+
+    Failure::before_changes(ErrorKind::TimedOut, message)
+        .hint("run the same command again when Helm has finished")
+        .hint(mqctl!["abandon", release.profile.name].comment("if Helm is no longer running"))
+        .code(ErrorCode::HelmPending)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::profile;
+
+    #[test]
+    fn uses_the_start_time_that_helm_reports() {
+        let text = "format: 1\nnamespace: mq\ntimeouts: {install: 20m}\n";
+        let profile = profile::read(text, Path::new("profiles/q.yaml")).unwrap();
+        let old = |now: &str, updated: &str| {
+            let release = json!({
+                "revision": "1",
+                "status": "pending-install",
+                "chart": "c",
+                "updated": updated,
+            });
+            is_old(&serde_json::from_value(release).unwrap(), &profile, now.parse().unwrap())
+        };
+
+        let updated = "2026-11-22 12:03:00.157753461 +0100 CET";
+        assert!(!old("2026-11-22T11:04:00Z", updated), "a minute");
+        assert!(!old("2026-11-22T11:22:59Z", updated), "the profile lets Helm work for 20 minutes");
+        assert!(old("2026-11-22T11:23:01Z", updated));
+        assert!(!old("2026-11-22T11:02:00Z", updated), "the clock of Helm's computer is ahead");
+        assert!(old("2026-11-22T11:04:00Z", "long ago"));
+    }
+}

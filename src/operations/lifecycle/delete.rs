@@ -1,0 +1,214 @@
+//! Plans a deletion: stop the brokers in order, uninstall the release, and keep the volumes and the
+//! Secret. With `--purge` these are deleted too.
+
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::chart::profile_hint;
+use crate::context::Context;
+use crate::engine::{Condition, Plan, Step, lease};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::kubectl;
+use crate::kube::objects::{Kind, ObjectName};
+use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::observe::permissions::{DELETE_PERMISSIONS, PURGE_PERMISSIONS};
+use crate::live::observe::{StateQuery, require_permissions};
+use crate::live::refusals::refusal;
+use crate::live::state::ClusterState;
+use crate::live::state::helm_records::{self, HelmRecords};
+use crate::operations::backup::schedule;
+use crate::operations::brokers::removal;
+use crate::operations::brokers::shutdown::{Shutdown, shut_down};
+use crate::operations::expose;
+use crate::operations::helm_release::{pending, repair_record};
+use crate::profile::{Profile, Release, tls};
+use crate::system::units;
+use crate::text::{Text, mqctl, text};
+
+/// Plans a deletion. `live` must include the leftovers of the release.
+///
+/// # Errors
+/// Kubernetes would delete volumes that must stay.
+pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failure> {
+    let release = live.release();
+    let Release { target, names, .. } = release;
+
+    let mut steps = shut_down(live, if purge { &Shutdown::Purge } else { &Shutdown::Uninstall })?;
+    if purge {
+        steps.extend(removal::purge(live, uninstall(live, purge)));
+        steps.extend(expose::planner::delete_service(release, live));
+        steps.extend(delete_secret(release, live));
+        steps.extend(delete_certificate(release, live));
+        steps.extend(delete_record_copies(target, live));
+    } else if live.release.is_present() {
+        steps.push(removal::uninstall(live, uninstall(live, purge))?);
+    }
+
+    // A Service of another owner is not deleted.
+    let and_service = match &live.external {
+        Some(service) if service.is_managed_by_mqctl() => {
+            format!(", Service {}", names.external_service)
+        }
+        _ => String::new(),
+    };
+    let no_change = match live.claims.len() {
+        0 => "nothing to delete".to_owned(),
+        kept => {
+            format!("nothing to delete without --purge ({} kept)", units::count(kept, "volume"))
+        }
+    };
+
+    let mut plan = Plan {
+        no_change_message: no_change.into(),
+        timeout,
+        ..Plan::new("delete", release, live, steps)
+    };
+    if purge {
+        plan.summary = format!("delete release, volumes, Secret{and_service}");
+    } else {
+        plan.summary = format!("delete release; keeps volumes, Secret{and_service}, profile");
+        plan.next_steps = after_delete(release, live, &and_service);
+    }
+    Ok(plan)
+}
+
+/// Refuses to delete a release of another chart: mqctl would neither stop its brokers in order nor
+/// protect its volumes. Also refuses to stop the brokers of a RabbitmqCluster that Helm cannot
+/// delete afterwards.
+pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    if let Some(chart) = state.foreign_chart(profile) {
+        let message = format!(
+            "the release `{}` has chart `{chart}`, which is not the profile's",
+            profile.release
+        );
+        return Err(refusal(ErrorCode::ReleaseTaken, &message).hint(profile_hint(chart)));
+    }
+
+    let has_brokers = state.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
+    if has_brokers && state.needs_adoption() {
+        return Err(not_adopted(profile));
+    }
+    Ok(())
+}
+
+pub(crate) fn not_adopted(profile: &Profile) -> Failure {
+    let Profile { name, release, .. } = profile;
+    let message = format!(
+        "the StatefulSet of `{release}` belongs to no Helm release, so Helm cannot delete it"
+    );
+    refusal(ErrorCode::NotInstalled, &message).hint(mqctl!["install", name, "--adopt-objects"])
+}
+
+/// The text of the step that uninstalls the release, and its wait.
+fn uninstall(live: &Live, purge: bool) -> Step {
+    let operator = if live.target().has_operator { "RabbitmqCluster, " } else { "" };
+    let kept = if purge { "" } else { "; keeps volumes and Secret" };
+    let detail = format!("deletes {operator}StatefulSet, Services, ConfigMap{kept}");
+
+    let pods = live.pods.iter().map(|pod| pod.name.clone()).collect();
+    Step::changes("helm uninstall", detail).wait(Condition::Deleted(pods))
+}
+
+fn delete_secret(release: &Release, state: &ClusterState) -> Option<Step> {
+    state.secret.as_ref()?;
+
+    let title = format!("Secret {}", release.names.secret);
+    let objects = [Kind::Secret.named(&release.names.secret)];
+    Some(destroy(&release.target, &title, "with the Erlang cookie and the password", &objects))
+}
+
+/// Keeps the certificate authority: clients trust it, and would need a new one after the next
+/// installation.
+fn delete_certificate(release: &Release, state: &ClusterState) -> Option<Step> {
+    let target = &release.target;
+    let name = &state.tls_secret(&tls::generated_secret(&target.release))?.name;
+
+    Some(destroy(
+        target,
+        &format!("Secret {name}"),
+        "the certificate, without its authority",
+        &[Kind::Secret.named(name)],
+    ))
+}
+
+/// Deletes the copies of Helm release records, which a repair has kept.
+fn delete_record_copies(target: &Target, state: &ClusterState) -> Option<Step> {
+    if state.copies.is_empty() {
+        return None;
+    }
+
+    let objects: Vec<_> = state.copies.iter().map(|name| Kind::Secret.named(name)).collect();
+    Some(destroy(target, "old Helm release records", &state.copies.join(", "), &objects))
+}
+
+fn destroy(target: &Target, title: &str, detail: &str, objects: &[ObjectName]) -> Step {
+    Step::destroys(title, detail)
+        .run(kubectl::delete(target, objects))
+        .done(format!("{title} deleted"))
+}
+
+fn after_delete(release: &Release, state: &ClusterState, and_service: &str) -> Vec<Text> {
+    let name = &release.profile.name;
+    let claims: Vec<&str> = state.claims.iter().map(|claim| claim.metadata.name.as_str()).collect();
+    let volumes =
+        if claims.is_empty() { String::new() } else { format!("volumes {}, ", claims.join(", ")) };
+
+    vec![
+        format!("kept: {volumes}Secret {}{and_service}, profile", release.names.secret).into(),
+        text![
+            "restore with all messages: ",
+            mqctl!["install", name],
+            "     delete all data: ",
+            mqctl!["delete", name, "--purge"],
+        ],
+    ]
+}
+
+/// Reads the release and plans its deletion.
+pub(crate) fn plan(
+    context: &Context,
+    release: &Release,
+    purge: bool,
+    may_repair_record: bool,
+) -> Result<(Plan, Live)> {
+    let Release { profile, target, .. } = release;
+    let mut permissions = DELETE_PERMISSIONS.to_vec();
+    if purge {
+        permissions.extend(PURGE_PERMISSIONS);
+    }
+    let query = StateQuery { lists_leftovers: true, ..StateQuery::new(release, &permissions) };
+    let state = lease::observe_when_free(context, &query)?;
+    require_permissions(&state, target)?;
+    require_own_release(profile, &state)?;
+
+    // Helm must be able to uninstall the release.
+    let records = match state.release.get() {
+        Some(_) => helm_records::fetch(&context.tools, release)?,
+        None => HelmRecords::default(),
+    };
+    match repair_record::refusal(release, &records, "delete") {
+        Some(refusal) if !context.allows(may_repair_record) => return Err(refusal.into()),
+        // If `helm uninstall` failed because of the record, no Helm process runs any more.
+        Some(_) => {}
+        None => pending::require_no_running_helm(release, &state, context.now())?,
+    }
+
+    let timeout = context.timeout_or(profile.timeouts.boot);
+    let mut plan = delete(&state, purge, timeout)?;
+    plan.steps.splice(0..0, repair_record::steps(release, &records));
+    plan.steps.splice(0..0, schedule::delete(release, &state));
+    Ok((plan, state))
+}
+
+/// No start follows a deletion, so nothing resumes Argo CD or Flux.
+pub(crate) fn suspension_notice(live: &Live) -> Option<Text> {
+    let sync = live.git_sync.as_ref().filter(|sync| sync.stays_suspended())?;
+    let name = &live.release().profile.name;
+    Some(text![
+        format!("{sync} stays suspended.   remove {name} from Git, then: "),
+        sync.resume_command(live.target())
+    ])
+}

@@ -1,0 +1,109 @@
+//! Plans `mqctl stop` and `mqctl start`. They stop the brokers of a release for a while, and keep
+//! everything else of it.
+
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::engine::{Condition, Plan, Step};
+use crate::error::Failure;
+use crate::error::code::ErrorCode;
+use crate::kube::gitops::SyncState;
+use crate::live::Live;
+use crate::live::observe::require_permissions_for;
+use crate::live::refusals::{refusal, require_installed};
+use crate::operations::brokers::login::{log_in, ready_line};
+use crate::operations::brokers::shutdown::{Shutdown, shut_down};
+use crate::operations::brokers::start;
+use crate::operations::credentials::credentials_secret::CredentialsSecret;
+use crate::operations::credentials::store;
+use crate::system::secret::SecretKind;
+use crate::system::timestamp::Timestamp;
+use crate::system::units;
+use crate::text::{mqctl, text};
+
+/// Plans a stop. `user` and `now` are recorded in the journal.
+///
+/// # Errors
+/// There is no StatefulSet, or the data would not survive.
+pub(crate) fn stop(
+    live: &Live,
+    timeout: Duration,
+    user: String,
+    now: Timestamp,
+) -> Result<Plan, Failure> {
+    let release = live.release();
+    require_installed(release, live)?;
+    let steps = shut_down(live, &Shutdown::Stop { user, now })?;
+
+    let start = mqctl!["start", release.profile.name];
+    Ok(Plan {
+        summary: "stop all brokers; keeps release, volumes, Secrets and Services".to_owned(),
+        no_change_message: "nothing to change: no broker runs".into(),
+        next_steps: vec![text![release.name(), " is stopped and keeps its data.   ", start]],
+        timeout,
+        ..Plan::new("stop", release, live, steps)
+    })
+}
+
+/// Plans a start, with as many replicas as before the stop.
+///
+/// # Errors
+/// There is no StatefulSet, or the operator has stopped the brokers.
+pub(crate) fn start(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
+    let release = live.release();
+    let set = require_installed(release, live)?;
+    if live.is_stopped_by_operator() {
+        let message = format!("the RabbitmqCluster `{}` has zero replicas", release.name());
+        let hint =
+            mqctl!["upgrade", release.profile.name].comment("restores the replicas of the profile");
+        return Err(refusal(ErrorCode::Operator, &message).hint(hint));
+    }
+
+    let names = &release.names;
+    let brokers = units::count(live.size(), "broker");
+
+    let mut steps = Vec::from_iter(start::withdraw_announcement(live));
+    if live.size() != set.replicas {
+        steps.push(start::start(live)?);
+    }
+
+    let lacks_secret = set.pod_spec().uses_secret(&names.secret) && !live.secret_annotations.exists;
+    if set.replicas == 0 && lacks_secret {
+        let message = format!("Secret `{}` does not exist, and the brokers need it", names.secret);
+        return Err(start::needs_reinstall(release, &message));
+    }
+    if live.secret.as_ref().is_some_and(|secret| secret.get(SecretKind::NextPassword).is_some()) {
+        let secret = CredentialsSecret::new(release, live);
+        steps.extend(store::apply_password(&secret, live));
+    }
+    let is_suspended =
+        live.git_sync.as_ref().is_some_and(|sync| sync.state == SyncState::SuspendedByMqctl);
+    if !steps.is_empty() || !set.all_ready() || live.is_operator_paused() || is_suspended {
+        let booting = start::unready(live, names);
+        let (title, detail) = start::describe_boot(&booting, names, timeout);
+        let boot = Step::reads(title, detail).wait(Condition::AllReady);
+        steps.push(boot.done(format!("{brokers} ready")));
+        steps.push(log_in(release));
+    }
+
+    Ok(Plan {
+        summary: match &live.journal.stop {
+            Some(stopped) => format!("start; {stopped}"),
+            None => format!("start {brokers}"),
+        },
+        no_change_message: format!("nothing to change ({brokers} ready)").into(),
+        next_steps: vec![ready_line(release)],
+        timeout,
+        ..Plan::new("start", release, live, steps)
+    })
+}
+
+pub(crate) fn plan_stop(context: &Context, live: &Live) -> Result<Plan> {
+    let timeout = context.timeout_or(live.release().profile.timeouts.boot);
+    let now = Timestamp(context.now().as_second());
+    let plan = stop(live, timeout, context.user(), now)?;
+    require_permissions_for(plan.ops(), live, live.target())?;
+    Ok(plan)
+}

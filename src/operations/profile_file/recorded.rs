@@ -1,0 +1,44 @@
+//! Parses a profile that was recorded in the cluster or in a backup.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+
+use crate::chart::lookup::{ChartLookup, LookupPolicy};
+use crate::chart::{ChartLocation, ChartRequest};
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::profile;
+use crate::profile::draft::ProfileDraft;
+use crate::ui::prompt::Interactivity;
+
+/// Parses a profile whose file isn't written yet.
+pub(crate) fn parse(
+    context: &Context,
+    text: String,
+    path: &Path,
+    policy: LookupPolicy,
+) -> Result<ProfileDraft> {
+    let helm =
+        ChartLookup { tools: &context.tools, interactivity: Interactivity::NonInteractive, policy };
+
+    let lookup = |request: &ChartRequest| {
+        let mut request = request.clone();
+        if let ChartLocation::Local(chart) = &mut request.location {
+            *chart = bypass_profiles_folder(chart);
+        }
+        helm.metadata(&request)
+    };
+
+    let profile = profile::read_with(&text, path, &lookup).map_err(|error| {
+        let message = format!("the recorded profile cannot be used here: {error}");
+        Failure::before_changes(ErrorKind::Mismatch, message)
+            .hint("if its chart is in another place, name that with --chart")
+    })?;
+    Ok(ProfileDraft { profile, text })
+}
+
+/// The folder `profiles` may not exist yet, in which case a path through it can't be resolved.
+pub(crate) fn bypass_profiles_folder(chart: &Path) -> PathBuf {
+    chart.strip_prefix("profiles/..").map_or(chart.to_owned(), |rest| Path::new(".").join(rest))
+}

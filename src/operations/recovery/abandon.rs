@@ -1,0 +1,81 @@
+//! Gives up a recovery that cannot finish because of another problem, such as an image that no
+//! registry has any more, or a memory limit. Only then can an upgrade apply a corrected profile.
+
+use super::{Recovery, RecoveryInput};
+use crate::diagnosis::strategy::{Strategy, evaluate};
+use crate::engine::{Action, Impact, Plan};
+use crate::error::Failure;
+use crate::text::{Text, mqctl, text};
+
+/// Plans to revert what an interrupted recovery has changed. All brokers start, and the plan does
+/// not wait for them.
+///
+/// # Errors
+/// As `recover`.
+pub fn abandon(input: &RecoveryInput<'_>) -> Result<Plan, Failure> {
+    let recovery = Recovery::new(input)?;
+
+    let mut steps = Vec::new();
+    steps.extend(recovery.restore_secrets()?);
+    if recovery.is_resumed() && input.strategy == Strategy::Replace {
+        steps.push(recovery.restore_ordinals());
+    } else if recovery.is_resumed() {
+        steps.extend(recovery.start_together());
+        steps.extend(recovery.disable_chart_force_boot());
+        steps.retain(|step| !step.actions.iter().all(Action::is_wait));
+    }
+    steps.push(recovery.delete_progress());
+
+    let mut warnings = Vec::from_iter(recovery.image_tag_warning());
+    if let Some(warning) = loss_warning(input) {
+        warnings.push(warning);
+        for step in &mut steps {
+            step.impact = Impact::Destructive;
+        }
+    }
+
+    let mut plan = Plan {
+        summary: "abandon the interrupted recovery".to_owned(),
+        warnings,
+        next_steps: next_steps(input),
+        ..recovery.into_plan(steps)
+    };
+    if let Some(request) = &mut plan.lease {
+        request.unfinished = None;
+    }
+    Ok(plan)
+}
+
+/// The outage that led to the recovery is usually still there.
+fn next_steps(input: &RecoveryInput<'_>) -> Vec<Text> {
+    let name = &input.release.profile.name;
+    let next = if !input.evidence.healthy() {
+        mqctl!["recover", name, "--strategy", "auto"]
+    } else if input.state.operation_around_recovery().is_some() {
+        mqctl!["abandon", name]
+    } else {
+        mqctl!["status", name]
+    };
+
+    let mut lines = vec![text!["Abandoned. Next: ", next]];
+    if !input.evidence.healthy() && input.release.profile.discovered.is_none() {
+        lines.push(text!["If the profile has to change first: ", mqctl!["upgrade", name]]);
+    }
+    lines
+}
+
+/// Returns a warning if data may be lost because brokers that were held back start with the others.
+fn loss_warning(input: &RecoveryInput<'_>) -> Option<Text> {
+    let starts_brokers = input.in_progress.is_some() && !input.evidence.healthy();
+    if !starts_brokers {
+        return None;
+    }
+
+    if input.strategy == Strategy::Replace {
+        let warning =
+            "a broker that was forgotten cannot start with its data; `replace` then helps";
+        return Some(warning.into());
+    }
+    let why = evaluate(Strategy::Together, input.evidence, None).details.err()?;
+    Some(format!("all brokers start at once, which can lose data: {why}").into())
+}

@@ -1,0 +1,156 @@
+//! Copies the brokers' data folders before one of the brokers loads metadata that may not be the
+//! newest. Brokers that join it remove the folders of queues that it does not know.
+
+use std::time::Duration;
+
+use super::Recovery;
+use crate::diagnosis::evidence::Conclusion;
+use crate::diagnosis::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::evidence::shutdown_order::Confidence;
+use crate::diagnosis::strategy::Strategy;
+use crate::engine::{Condition, Step};
+use crate::kube::helper_pod::{self, HelperPod};
+use crate::kube::objects::Kind;
+use crate::kube::{kubectl, recovery};
+use crate::system::process::StdinPart;
+use crate::text::{Text, shell, text};
+
+/// The time limit for a copy. Copying a large volume takes minutes.
+pub(super) const COPY_SECONDS: u32 = 3600;
+/// Additional time to schedule a helper pod and to pull its image.
+const START_SECONDS: u32 = 60;
+
+impl Recovery<'_> {
+    /// Returns the step that copies the folders. It comes before the note of the recovery: a run
+    /// that finishes an interrupted recovery has the copies already, and would copy data that has
+    /// changed since.
+    pub(super) fn copy_folders(&self) -> Option<Step> {
+        if self.is_resumed() || !self.wants_copies() {
+            return None;
+        }
+
+        let pods = self.pods_to_copy();
+        let mut scripts = Vec::new();
+        for pod in &pods {
+            let script = recovery::copy_folder(&self.names.data_dir, &self.evidence.name_of(pod));
+            scripts.push((pod.clone(), script));
+        }
+
+        let step = Step::changes(
+            format!("copy the folders of {}", pods.join(", ")),
+            "to their own volumes, because it is not certain which broker is newest",
+        );
+        Some(self.run_in_helper_pods(step, &scripts, COPY_SECONDS).done("folders copied"))
+    }
+
+    pub(super) fn wants_copies(&self) -> bool {
+        self.should_copy() && self.unreachable_volume().is_none()
+    }
+
+    /// Returns whether copies are needed. A force boot of the broker that certainly has the newest
+    /// metadata loses nothing.
+    fn should_copy(&self) -> bool {
+        let Conclusion::Mnesia(order) = &self.evidence.conclusion else { return false };
+        let is_certain = order.confidence == Confidence::Certain
+            && order.newest.first() == self.details.first.first();
+        self.input.strategy == Strategy::ForceBoot && !is_certain && self.input.helper_pods
+    }
+
+    /// Returns why a helper pod cannot use one of the volumes: some can only be mounted by the
+    /// broker's own pod.
+    fn unreachable_volume(&self) -> Option<String> {
+        self.pods_to_copy().iter().find_map(|pod| {
+            let claim = &self.names.claims[self.ordinal(pod)?];
+            self.state.node_for_helper_pod(pod, claim).err()
+        })
+    }
+
+    fn pods_to_copy(&self) -> Vec<String> {
+        self.evidence.pods_where(|node| node.store() == Some(MetadataStore::Mnesia))
+    }
+
+    pub(super) fn no_backup_warning(&self) -> Option<Text> {
+        if self.is_resumed() || !self.should_copy() {
+            return None;
+        }
+
+        let why = self.unreachable_volume()?;
+        Some(text![
+            "it is not certain which broker is newest, and mqctl cannot copy the folders first: ",
+            why
+        ])
+    }
+
+    /// Lines that say where the copies are and how to remove them. Only the user can decide that
+    /// they are not needed any more.
+    pub(super) fn backup_notice(&self) -> Vec<Text> {
+        let copied_earlier = self.input.in_progress.is_some_and(|earlier| earlier.copies);
+        if !copied_earlier && !self.wants_copies() {
+            return Vec::new();
+        }
+
+        let notice = "copies of the old folders are on the volumes; \
+                      if no data is missing, delete them in each pod:";
+        let remove = format!("rm -r {}/mqctl-copy-of-*", shell::quote(&self.names.data_dir));
+        vec![
+            notice.into(),
+            text!["    ", self.target.exec(&self.names.pods[0], &["sh", "-c", &remove])],
+        ]
+    }
+
+    /// Adds actions that run each script in a helper pod with access to the broker's volume.
+    /// `scripts` are pairs of a broker's pod and a script. The helper pods run at the same time and
+    /// are deleted afterwards.
+    pub(super) fn run_in_helper_pods(
+        &self,
+        mut step: Step,
+        scripts: &[(String, String)],
+        seconds: u32,
+    ) -> Step {
+        let helpers: Vec<(&str, StdinPart)> = scripts
+            .iter()
+            .filter_map(|(pod, script)| self.helper_pod(pod, script, seconds))
+            .collect();
+        let names: Vec<&str> = helpers.iter().map(|(name, _)| *name).collect();
+        let delete = helper_pod::delete(self.target, &names);
+        let timeout = Duration::from_secs((seconds + START_SECONDS).into());
+
+        // A helper pod that an earlier run has left would not run again.
+        step = step.run(delete.clone());
+        for (name, manifest) in &helpers {
+            step = step.run(kubectl::apply(
+                self.target,
+                &[Kind::Pod.named(name)],
+                vec![manifest.clone()],
+            ));
+        }
+        for (name, _) in helpers {
+            step = step.wait(Condition::Completed(name.to_owned(), timeout));
+        }
+        step.run(delete)
+    }
+
+    /// The name and the manifest of the helper pod for the volume of this pod.
+    fn helper_pod(&self, pod: &str, script: &str, seconds: u32) -> Option<(&str, StdinPart)> {
+        let ordinal = self.ordinal(pod)?;
+        let claim = &self.names.claims[ordinal];
+
+        let helper = HelperPod {
+            name: &self.names.volume_readers[ordinal],
+            release: &self.target.release,
+            claim,
+            // The broker's own pod may be gone by then, while its volume is still attached to the
+            // node.
+            machine: self.state.node_for_helper_pod(pod, claim).ok().flatten(),
+            volume: &self.names.volume,
+            broker: &self.names.container,
+            set: &self.desired,
+            image: &self.image(),
+            user: (!self.state.assigns_users).then_some(self.names.user),
+            script: script.to_owned(),
+            writes: true,
+            seconds,
+        };
+        Some((&self.names.volume_readers[ordinal], StdinPart::Text(helper.manifest().to_string())))
+    }
+}

@@ -1,0 +1,344 @@
+//! Plans the repair of queues that do not run although all brokers do. A step loses messages only
+//! if a file is damaged and has no copy, or if the user asks to empty what does not start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::brokers;
+use super::check::WaitForQueueLeaders;
+use super::repair::{RepairQueues, VerifyQueues};
+use crate::diagnosis::health::queue_faults::{self, Cause, QueueFault};
+use crate::engine::health::VerifyHealth;
+use crate::engine::{Condition, ExpectedHealth, Impact, Loss, Plan, Step};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::profile::Release;
+use crate::rabbitmq::queue_repair::Repair;
+use crate::rabbitmq::queues::{ClusterQueues, QueueName, QueueState, QueueType};
+use crate::rabbitmq::{BrokerStatus, pod_of};
+use crate::system::units::named;
+use crate::text::{Text, mqctl, text};
+
+/// What is needed to tell whether the queues of a release run, and what to do if they do not.
+#[derive(Clone, Debug, PartialEq)]
+pub struct QueueCheck {
+    /// The profile's name, for hints.
+    pub profile: String,
+    /// The pods that the release has or should have.
+    pub pods: Vec<String>,
+    /// Whether queues may start without their messages.
+    pub may_empty: bool,
+}
+
+/// The subjects of each repair on each broker.
+type Repairs<'a> = BTreeMap<(Repair, &'a str), Subjects>;
+
+/// Queues or virtual hosts.
+#[derive(Default)]
+pub(super) struct Subjects {
+    /// Their names for people, in backticks.
+    names: Vec<String>,
+    /// Their names for the broker.
+    keys: Vec<Value>,
+    /// What the repair of their damaged files loses.
+    pub(super) losses: BTreeSet<String>,
+}
+
+impl Subjects {
+    fn announced_losses(&self, pod: &str) -> Vec<Loss> {
+        let loss = |key: &Value| {
+            if let Some(vhost) = key.as_str() {
+                return Some(Loss::VhostOnBroker { vhost: vhost.to_owned(), pod: pod.to_owned() });
+            }
+            let (vhost, name) = (key[0].as_str()?.to_owned(), key[1].as_str()?.to_owned());
+            Some(Loss::Queue(QueueName { vhost, name }))
+        };
+        self.keys.iter().filter_map(loss).collect()
+    }
+
+    pub(super) fn command(
+        &self,
+        repair: Repair,
+        broker: &str,
+        target: &Target,
+        limit: Duration,
+    ) -> Op {
+        // A lost broker has no pod that could run the command.
+        let pod = if repair == Repair::Delete { target.first_pod() } else { pod_of(broker) };
+        repair.command(target, &pod, broker, &self.keys, limit)
+    }
+}
+
+/// Plans the repairs. Returns `None` if every queue runs with all its members.
+///
+/// # Errors
+/// Queues do not run, and no repair can help them.
+pub fn repair_queues(
+    release: &Release,
+    state: &ClusterState,
+    cluster: &ClusterQueues,
+    answers: &[BrokerStatus],
+    may_empty: bool,
+    timeout: Duration,
+) -> Result<Option<Plan>, Failure> {
+    let check = QueueCheck { may_empty, ..QueueCheck::new(release, state) };
+    let repairs = check.repairs(cluster, answers);
+    if repairs.is_empty() {
+        let headline = "mqctl cannot repair these queues without a loss";
+        return match check.failure(cluster, ErrorKind::Mismatch, headline) {
+            Some(failure) => Err(Failure { unchanged: true, ..failure }),
+            None => Ok(None),
+        };
+    }
+
+    let faults = queue_faults::find(cluster, &check.pods);
+    let beyond_repair = queue_faults::describe(faults.iter().filter(|fault| !fault.can_run()));
+    let mut warnings: Vec<Text> =
+        beyond_repair.iter().map(|line| text!["this plan cannot repair ", line]).collect();
+    warnings.extend(cluster.stream_warning());
+
+    let first_pod = &release.names.pods[0];
+    let mut steps = Vec::new();
+    for ((repair, broker), subjects) in repairs {
+        let pod = pod_of(broker);
+        let op = subjects.command(repair, broker, &release.target, timeout);
+        let mut step = describe_repair(repair, &pod).action(RepairQueues(op));
+        if repair.empties() || !subjects.losses.is_empty() {
+            step = step.loses(subjects.announced_losses(&pod));
+        }
+        if repair.empties() {
+            step.impact = Impact::Destructive;
+            step = step.effects(vec![loss_of_emptying(repair, broker, &subjects, &faults)]);
+        } else if !subjects.losses.is_empty() {
+            step.impact = Impact::Destructive;
+            step = step.effects(Vec::from_iter(subjects.losses));
+        } else if !subjects.names.is_empty() {
+            step = step.notes([named(&subjects.names)]);
+        }
+        if repair == Repair::RestartBroker {
+            step = step.wait(Condition::Ready(vec![pod]));
+        }
+        steps.push(step);
+    }
+    steps.push(
+        Step::reads("every queue runs", "asks all brokers for leaders and members")
+            .action(VerifyQueues(check))
+            .action(VerifyHealth(ExpectedHealth::of(release)))
+            .action(WaitForQueueLeaders { pod: first_pod.clone() })
+            .done("all queues checked"),
+    );
+
+    let name = &release.profile.name;
+    Ok(Some(Plan {
+        summary: "recover (queues)".to_owned(),
+        warnings,
+        next_steps: vec![text![format!("all queues of {name} run.   "), mqctl!["status", name]]],
+        timeout,
+        ..Plan::new("recover", release, state, steps)
+    }))
+}
+
+impl QueueCheck {
+    pub fn new(release: &Release, state: &ClusterState) -> Self {
+        let pods = state.expected_pods(&release.names);
+        Self { profile: release.profile.name.clone(), pods, may_empty: false }
+    }
+
+    /// Returns whether a repair can still change something.
+    pub fn has_repairs(&self, cluster: &ClusterQueues) -> bool {
+        !self.repairs(cluster, &[]).is_empty()
+    }
+
+    pub(super) fn repairs<'a>(
+        &self,
+        cluster: &'a ClusterQueues,
+        answers: &'a [BrokerStatus],
+    ) -> Repairs<'a> {
+        let mut repairs = Repairs::new();
+        for repair in brokers::repairs(answers) {
+            repairs.insert(repair, Subjects::default());
+        }
+
+        for answer in answers {
+            for file in answer.serving.iter().flat_map(|serving| &serving.damaged_files) {
+                let (repair, key) = match &file.stream {
+                    Some(stream) => (Repair::RepairStreams, json!([file.vhost, stream])),
+                    None => (Repair::RepairStores, json!(file.vhost)),
+                };
+                let subjects = repairs.entry((repair, answer.node.as_str())).or_default();
+                if !subjects.keys.contains(&key) {
+                    subjects.names.push(file.owner());
+                    subjects.keys.push(key);
+                }
+                subjects.losses.extend(file.loss());
+            }
+        }
+
+        for stopped in &cluster.stopped_vhosts {
+            for repair in [Repair::StartVhosts, Repair::EmptyVhosts] {
+                let subjects = repairs.entry((repair, stopped.broker.as_str())).or_default();
+                subjects.names.push(format!("`{}`", stopped.vhost));
+                subjects.keys.push(json!(stopped.vhost));
+            }
+        }
+
+        for fault in queue_faults::find(cluster, &self.pods).iter().filter(|fault| fault.can_run())
+        {
+            for repair in repairs_of(fault) {
+                let subjects = repairs.entry(repair).or_default();
+                subjects.names.push(format!("`{}`", fault.queue));
+                subjects.keys.push(json!([fault.queue.vhost, fault.queue.name]));
+            }
+        }
+
+        repairs.retain(|(repair, _), _| self.may_empty || !repair.empties());
+        repairs
+    }
+
+    /// Returns the error that names what is still wrong, or `None` if everything runs. Only a queue
+    /// that clients cannot use justifies a rebuild.
+    pub fn failure(
+        &self,
+        cluster: &ClusterQueues,
+        kind: ErrorKind,
+        headline: &str,
+    ) -> Option<Failure> {
+        let faults = queue_faults::find(cluster, &self.pods);
+        let lines: Vec<String> =
+            queue_faults::describe_vhosts(cluster).chain(queue_faults::describe(&faults)).collect();
+        if lines.is_empty() {
+            return None;
+        }
+
+        let unusable = faults.iter().find(|fault| !fault.runs());
+        let code = match unusable {
+            Some(fault) if fault.queue.kind != QueueType::Classic => ErrorCode::QqLeaderless,
+            None if cluster.stopped_vhosts.is_empty() => ErrorCode::QqMembers,
+            _ => ErrorCode::StoppedQ,
+        };
+
+        let needs_lost_broker =
+            faults.iter().any(|fault| !fault.can_run() && fault.has(Cause::BrokerLost));
+        let hint = if needs_lost_broker {
+            text![
+                "if the volume of a lost broker exists, raise `replicas` in the profile, then: ",
+                mqctl!["upgrade", self.profile]
+            ]
+        } else {
+            mqctl!["logs", self.profile].comment("shows the errors of the brokers")
+        };
+
+        let message = format!("{headline}\n  {}", lines.join("\n  "));
+        let failure = Failure::new(kind, message).code(code);
+        let with_loss = Self { may_empty: true, ..self.clone() }.repairs(cluster, &[]);
+        if !self.may_empty && with_loss.keys().any(|(repair, _)| repair.empties()) {
+            let cost = "starts them without their messages, and keeps their files";
+            let empty = mqctl!["recover", self.profile, "--empty-damaged"].comment(cost);
+            return Some(failure.hint(empty).hint(hint));
+        }
+
+        let mut failure = failure.hint(hint);
+        if unusable.is_some() {
+            let cost = "the last resort: keeps the definitions, loses all messages";
+            failure = failure.hint(mqctl!["rebuild", self.profile].comment(cost));
+        }
+        Some(failure)
+    }
+}
+
+fn repairs_of<'a>(fault: &QueueFault<'a>) -> Vec<(Repair, &'a str)> {
+    let queue = fault.queue;
+    let mut repairs = Vec::new();
+
+    for &(broker, cause) in &fault.absent {
+        let needed: &[Repair] = match cause {
+            Cause::ProcessStopped | Cause::VhostStopped if queue.kind == QueueType::Classic => {
+                &[Repair::Start]
+            }
+            Cause::ProcessStopped | Cause::VhostStopped => &[Repair::Start, Repair::Replace],
+            Cause::RaftStopped => &[Repair::RestartBroker],
+            Cause::BrokerLost => &[Repair::Delete],
+            Cause::BrokerDown => &[],
+        };
+        repairs.extend(needed.iter().map(|repair| (*repair, broker)));
+    }
+
+    if let [(broker, Cause::ProcessStopped)] = fault.absent[..]
+        && queue.members.len() == 1
+    {
+        repairs.push((Repair::Empty, broker));
+    }
+    if queue.state() == QueueState::Leaderless {
+        repairs.extend(queue.online.first().map(|broker| (Repair::Elect, broker.as_str())));
+    }
+    repairs.extend(fault.vacant.iter().map(|broker| (Repair::Add, *broker)));
+    repairs
+}
+
+fn loss_of_emptying(
+    repair: Repair,
+    broker: &str,
+    subjects: &Subjects,
+    faults: &[QueueFault<'_>],
+) -> String {
+    let queues = if repair == Repair::EmptyVhosts {
+        let stopped = (broker, Cause::VhostStopped);
+        let in_vhosts = faults.iter().filter(|fault| fault.absent.contains(&stopped));
+        &in_vhosts.map(|fault| format!("`{}`", fault.queue)).collect()
+    } else {
+        &subjects.names
+    };
+
+    if queues.is_empty() {
+        return format!("{} has no classic queue there", pod_of(broker));
+    }
+    format!("queues that lose all messages unless they start ({}): {}", queues.len(), named(queues))
+}
+
+/// The step of a repair, still without its action.
+fn describe_repair(repair: Repair, pod: &str) -> Step {
+    const KEEPS_FILES: &str = "if they did not start; files stay in mqctl-copy-of-damaged-files";
+
+    let (title, detail) = match repair {
+        Repair::EndMaintenance => ("end the maintenance of", "opens its listeners"),
+        Repair::OpenListeners => {
+            ("open the listeners of", "restarts the broker if one was stopped")
+        }
+        Repair::StartKhepri => ("start Khepri on", "restarts the broker; disconnects its clients"),
+        Repair::ReloadMnesia => {
+            ("reload Mnesia on", "restarts the broker; disconnects its clients")
+        }
+        Repair::StartCoordinator => {
+            ("start the stream coordinator on", "from its data, or as a new member")
+        }
+        Repair::RepairStores => {
+            ("repair message stores on", "keeps a copy; disconnects the virtual host's clients")
+        }
+        Repair::RepairStreams => {
+            ("repair streams on", "keeps a copy; replaces a member that has peers")
+        }
+        Repair::StartVhosts => ("start virtual hosts on", "with their classic queues"),
+        Repair::Start => ("start queues on", "from their data on its volume"),
+        Repair::EmptyVhosts => ("empty virtual hosts on", KEEPS_FILES),
+        Repair::Empty => ("empty queues on", KEEPS_FILES),
+        Repair::RestartBroker => {
+            ("restart the broker in", "moves its leaders first; disconnects its clients")
+        }
+        Repair::Elect => {
+            ("start an election on", "only a member with all confirmed messages can win")
+        }
+        Repair::Replace => {
+            ("replace dead members on", "if they did not start, and their queue has a leader")
+        }
+        Repair::Delete => {
+            ("delete members on", "its broker is lost; the leaders have all messages")
+        }
+        Repair::Add => ("add members on", "they copy the messages of their leaders"),
+    };
+    Step::changes(format!("{title} {pod}"), detail)
+}

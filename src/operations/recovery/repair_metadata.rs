@@ -1,0 +1,253 @@
+//! Repairs a cluster after a refused upgrade to RabbitMQ 4.3. The upgrade has moved the metadata to
+//! Khepri, so all brokers boot on Khepri, with the version from before.
+
+use serde_json::{Value, json};
+
+use super::{Recovery, RecoveryInput};
+use crate::diagnosis::evidence::metadata_repair::MetadataRepair;
+use crate::engine::Step;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::kube::{kubectl, recovery};
+use crate::operations::brokers::statefulset;
+use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::pod_of;
+use crate::rabbitmq::versions::Series;
+use crate::system::process::StdinPart;
+use crate::text::Text;
+
+/// The time limit for writing the feature flags.
+const WRITE_SECONDS: u32 = 50;
+/// The first series without Mnesia. It refuses to boot with what such an upgrade leaves behind.
+const KHEPRI_ONLY: Series = Series(4, 3);
+
+impl Recovery<'_> {
+    /// Returns all steps that are left. The files on the volumes show how far an earlier run has
+    /// come.
+    pub(super) fn repair_metadata(&self, repair: &MetadataRepair) -> Vec<Step> {
+        let mut steps = vec![self.save_progress()];
+
+        if !self.evidence.nodes.iter().all(|node| repair.is_repaired(node)) {
+            let (running, stopped): (Vec<&String>, Vec<&String>) =
+                repair.nodes().partition(|broker| self.runs_damaged(broker));
+            if !running.is_empty() {
+                steps.push(self.write_flags_in_pods(&running, repair));
+            }
+            steps.push(self.stop_all());
+            if !stopped.is_empty() {
+                steps.push(self.write_flags_on_volumes(&stopped, repair));
+            }
+        }
+
+        steps.push(self.start_on_khepri());
+        if self.state.pods_held_back {
+            steps.push(self.open_gate());
+        }
+        steps.push(self.all_ready());
+        steps.push(self.restore_routing());
+        steps
+    }
+
+    fn runs_damaged(&self, broker: &str) -> bool {
+        self.evidence.damaged().any(|damaged| damaged.pod == pod_of(broker))
+    }
+
+    /// Returns the step that writes the feature flags through brokers that still run. They continue
+    /// with what they have in memory, and read the file at their next start.
+    fn write_flags_in_pods(&self, brokers: &[&String], repair: &MetadataRepair) -> Step {
+        let title = format!("feature flag khepri_db on {}", list_pods(brokers));
+        let mut step =
+            Step::changes(title, "writes the file feature_flags; the old one stays as *.mqctl");
+
+        for broker in brokers {
+            let script = vec![StdinPart::Text(self.flags_script(broker, repair))];
+            let write =
+                kubectl::exec_script(self.target, &pod_of(broker), &self.target.container, script);
+            step = step.run(Op::in_pod(write));
+        }
+        step
+    }
+
+    /// Returns the step that stops all brokers. A broker without its tables does not stop by
+    /// itself, so it gets a grace period of a few seconds.
+    fn stop_all(&self) -> Step {
+        let mut without_replicas = self.desired.clone();
+        without_replicas["spec"]["replicas"] = json!(0);
+
+        let detail = format!("sets {} in StatefulSet {}", self.image(), self.names.stateful_set);
+        let step = Step::changes("stop all brokers", detail);
+        let step = self.apply_as_parallel(step, &without_replicas);
+        statefulset::clear_pods(self.state, step).done("all brokers stopped")
+    }
+
+    /// Returns the step that writes the feature flags to the volumes of brokers that do not run.
+    fn write_flags_on_volumes(&self, brokers: &[&String], repair: &MetadataRepair) -> Step {
+        let scripts: Vec<(String, String)> = brokers
+            .iter()
+            .map(|broker| (pod_of(broker), self.flags_script(broker, repair)))
+            .collect();
+
+        let title = format!("the same feature flags on {}", list_pods(brokers));
+        let step = Step::changes(title, "through helper pods, deleted afterwards");
+        self.run_in_helper_pods(step, &scripts, WRITE_SECONDS)
+    }
+
+    fn flags_script(&self, broker: &str, repair: &MetadataRepair) -> String {
+        recovery::write_feature_flags_script(&self.names.data_dir, broker, &repair.file())
+    }
+
+    fn start_on_khepri(&self) -> Step {
+        let step =
+            Step::changes("start all brokers", format!("StatefulSet {}", self.names.stateful_set));
+        self.apply_as_parallel(step, &self.desired).done("all brokers started")
+    }
+
+    /// Without this step the brokers look whole, but direct exchanges route no message.
+    fn restore_routing(&self) -> Step {
+        let register = Function::RegisterProjections.without_input();
+        Step::changes("routing tables for this version", "4.3 has left only its own")
+            .run(register.op(self.target, self.earliest_pod()))
+    }
+
+    /// Adds the actions that apply the StatefulSet. It is recreated if `podManagementPolicy` has to
+    /// change, which is immutable. It is also recreated if an earlier force boot has left out
+    /// ordinals: they are not Helm's field, so an apply would keep them.
+    fn apply_as_parallel(&self, step: Step, manifest: &Value) -> Step {
+        if let Some(set) = &self.state.stateful_set
+            && set.parallel
+            && set.spec.ordinals.is_none()
+        {
+            return statefulset::apply(self.state, step, manifest);
+        }
+
+        statefulset::recreate(self.state, step, &[], manifest)
+    }
+
+    pub(super) fn image(&self) -> String {
+        broker_image(&self.desired, &self.names.container).unwrap_or_default()
+    }
+
+    /// Returns a warning if the profile still has the image of the refused upgrade, because the
+    /// next upgrade would try it again.
+    pub(super) fn image_tag_warning(&self) -> Option<Text> {
+        let image = self.image();
+        let tag = &self.profile.image.tag;
+        if self.details.repair.is_none() || image.ends_with(&format!(":{tag}")) {
+            return None;
+        }
+
+        let warning = format!(
+            "the profile has `image.tag` {tag}, but {image} runs again: the next upgrade would \
+             repeat the refused one"
+        );
+        Some(warning.into())
+    }
+}
+
+/// Returns the StatefulSet with the image from before a refused upgrade. Brokers that run without
+/// their metadata still have it.
+pub(super) fn with_previous_image(input: &RecoveryInput<'_>, set: Value) -> Result<Value, Failure> {
+    let target = &input.release.target;
+
+    if let Some(damaged) = input.evidence.damaged().next()
+        && let Some(pod) = input.state.pods.iter().find(|pod| pod.name == damaged.pod)
+        && let Some(image) = &pod.image
+    {
+        return Ok(with_image(set, &target.container, image));
+    }
+    if input.details.repair.is_some() {
+        return with_booted_version(set, input.state.secret_annotations.booted.as_deref(), target);
+    }
+    Ok(set)
+}
+
+/// Returns the StatefulSet with the version that has booted on the volumes, unless it has a version
+/// with Mnesia already. This is for the case that no damaged broker runs any more, which would show
+/// the version.
+///
+/// # Errors
+/// No version with Mnesia is noted.
+fn with_booted_version(
+    set: Value,
+    booted: Option<&str>,
+    target: &Target,
+) -> Result<Value, Failure> {
+    let image = broker_image(&set, &target.container).unwrap_or_default();
+    let (repository, tag) = image.rsplit_once(':').unwrap_or((&image, ""));
+
+    if has_mnesia(tag) {
+        return Ok(set);
+    }
+    if let Some(booted) = booted
+        && has_mnesia(booted)
+    {
+        return Ok(with_image(set, &target.container, &format!("{repository}:{booted}")));
+    }
+
+    let name = set.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default();
+    let set_image = target.kubectl(&[
+        "set",
+        "image",
+        &format!("statefulset/{name}"),
+        &format!("{}=IMAGE", target.container),
+    ]);
+    let message = format!("mqctl does not know which version ran before {image}");
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(set_image.comment("the version before the upgrade; then run mqctl again")))
+}
+
+fn has_mnesia(tag: &str) -> bool {
+    Series::parse(tag).is_some_and(|series| series < KHEPRI_ONLY)
+}
+
+/// Returns the StatefulSet with another image for the broker. Other containers with the broker's
+/// image get the new one too.
+fn with_image(mut set: Value, container: &str, image: &str) -> Value {
+    let refused = broker_image(&set, container);
+
+    for list in ["initContainers", "containers"] {
+        let containers =
+            set.pointer_mut(&format!("/spec/template/spec/{list}")).and_then(Value::as_array_mut);
+        for container in containers.into_iter().flatten() {
+            if container["image"].as_str() == refused.as_deref() {
+                container["image"] = json!(image);
+            }
+        }
+    }
+    set
+}
+
+fn broker_image(set: &Value, name: &str) -> Option<String> {
+    let containers = set.pointer("/spec/template/spec/containers")?.as_array()?;
+    let broker = containers.iter().find(|container| container["name"] == name)?;
+    broker["image"].as_str().map(str::to_owned)
+}
+
+fn list_pods(brokers: &[&String]) -> String {
+    brokers.iter().map(|broker| pod_of(broker)).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restores_the_previous_image() {
+        let spec = json!({
+            "initContainers": [
+                {"name": "start-gate", "image": "rabbitmq:4.3.6"},
+                {"name": "chown", "image": "busybox"},
+            ],
+            "containers": [{"name": "rabbitmq", "image": "rabbitmq:4.3.6"}],
+        });
+
+        let set =
+            with_image(json!({"spec": {"template": {"spec": spec}}}), "rabbitmq", "rabbitmq:4.0.5");
+
+        assert_eq!(broker_image(&set, "rabbitmq").unwrap(), "rabbitmq:4.0.5");
+        let init_containers = &set["spec"]["template"]["spec"]["initContainers"];
+        assert_eq!(init_containers[0]["image"], "rabbitmq:4.0.5");
+        assert_eq!(init_containers[1]["image"], "busybox");
+    }
+}

@@ -1,0 +1,105 @@
+//! Restores missing Secrets that pods cannot start without. Also keeps Helm from deleting Secrets
+//! that pods still refer to when a recovery creates a revision.
+
+use super::Recovery;
+use crate::engine::Step;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::kube::target::Target;
+use crate::live::references;
+use crate::operations::credentials::credentials_secret::CredentialsSecret;
+use crate::operations::deploy::steps::replaced_secrets;
+use crate::system::process::StdinPart;
+use crate::text::text;
+
+impl Recovery<'_> {
+    /// Returns the step that restores missing Secrets. Pods that refer to a missing Secret cannot
+    /// start, so every strategy needs this step.
+    ///
+    /// # Errors
+    /// The pods need other keys from a missing Secret than those of the release's credentials.
+    pub(super) fn restore_secrets(&self) -> Result<Option<Step>, Failure> {
+        let missing = self.input.missing_secrets;
+        if missing.is_empty() {
+            return Ok(None);
+        }
+        if let Some(secret) = missing.iter().find(|secret| !self.knows_keys_of(secret)) {
+            return Err(unknown_secret(self.target, secret));
+        }
+
+        let title = format!("Secret {}", missing.join(", "));
+        let mut step = Step::changes(format!("restore {title}"), "pods cannot start without it")
+            .done(format!("{title} restored"));
+        for secret in missing {
+            step = step.run(kubectl::apply(
+                self.target,
+                &[Kind::Secret.named(secret)],
+                self.secret_named(secret),
+            ));
+        }
+        if let Some(note) = self.note_restored_secrets() {
+            step.actions.extend(note.actions);
+        }
+        Ok(Some(step))
+    }
+
+    /// Notes the restored Secrets of the chart as outgoing. The next upgrade replaces them by
+    /// mqctl's own Secret, and then deletes them. A chart that takes the credentials as values
+    /// keeps its Secret, so there is nothing to note.
+    fn note_restored_secrets(&self) -> Option<Step> {
+        let missing = self.input.missing_secrets;
+        let annotations = &self.state.secret_annotations;
+
+        let mut of_chart = missing.to_vec();
+        of_chart.retain(|secret| *secret != self.names.secret);
+        let own_will_exist = annotations.exists || missing.contains(&self.names.secret);
+        let are_replaced = own_will_exist && self.profile.chart.plain_secrets().is_empty();
+        if of_chart.is_empty() || !are_replaced {
+            return None;
+        }
+
+        replaced_secrets::keep_these(&of_chart, self.input.release)
+    }
+
+    fn knows_keys_of(&self, secret: &str) -> bool {
+        if self.profile.unmanaged().is_some() {
+            return false;
+        }
+        secret == self.names.secret
+            || references::needs_only_credentials(self.profile, &self.pod_spec, secret)
+    }
+
+    /// Returns the manifest of a Secret with this name and the content of mqctl's own.
+    fn secret_named(&self, secret: &str) -> Vec<StdinPart> {
+        let mut release = self.input.release.clone();
+        secret.clone_into(&mut release.names.secret);
+        CredentialsSecret::new(&release, self.state).manifest()
+    }
+
+    /// Returns the step that keeps Helm from deleting Secrets. It comes before the first revision.
+    pub(super) fn keep_outgoing_secrets(&self) -> Option<Step> {
+        replaced_secrets::keep_these(self.input.outgoing, self.input.release)
+    }
+
+    /// Returns the step that deletes replaced Secrets. It comes after the last revision, when every
+    /// pod has been replaced.
+    pub(super) fn delete_outgoing_secrets(&self) -> Option<Step> {
+        if !self.uses_chart_value() {
+            return None;
+        }
+
+        let outgoing =
+            [self.state.journal.replaced_secrets.as_slice(), self.input.outgoing].concat();
+        replaced_secrets::delete_secrets(outgoing, self.input.release)
+    }
+}
+
+fn unknown_secret(target: &Target, secret: &str) -> Failure {
+    let message = format!(
+        "pods need Secret `{secret}`, which does not exist, and mqctl does not know its content"
+    );
+    let create = target.kubectl(&["create", "secret", "generic", secret, "--from-file=KEY=FILE"]);
+    Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(text!["create it, then run the same command again: ", create])
+}

@@ -1,0 +1,105 @@
+//! Starts all brokers at once, and recreates the pods that cannot start by themselves.
+
+use super::Recovery;
+use crate::diagnosis::evidence::BrokerEvidence;
+use crate::diagnosis::evidence::broker_reading::MetadataStore;
+use crate::engine::Step;
+use crate::live::state::PodState;
+use crate::operations::brokers::{roll, start};
+use crate::rabbitmq::membership;
+
+impl Recovery<'_> {
+    pub(super) fn start_together(&self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        steps.extend(self.remove_leftover_force_load());
+        steps.extend(super::publish(self.input.release, self.state));
+
+        let open_gate = self.state.pods_held_back.then(|| self.open_gate());
+        match &self.state.stateful_set {
+            Some(set) if set.parallel && !self.is_left_changed() => {
+                steps.extend(open_gate);
+                steps.extend(self.recreate_stuck_pods());
+                if set.replicas < self.state.size() {
+                    steps.push(self.scale_up());
+                }
+            }
+            _ => {
+                // The pods must get rid of a leftover force boot before the gate lets them start.
+                steps.push(self.save_progress());
+                steps.push(self.recreate_as_parallel());
+                steps.extend(open_gate);
+            }
+        }
+
+        steps.extend(self.wake_khepri_leader());
+        steps.push(self.all_ready());
+        steps
+    }
+
+    /// An idle leader believes that a stopped member still has all entries of the log, and sends it
+    /// nothing. Without a majority there is an election, after which the leader asks each member.
+    fn wake_khepri_leader(&self) -> Option<Step> {
+        let running = self
+            .evidence
+            .pods_where(|node| node.runs && node.store() == Some(MetadataStore::Khepri));
+        let has_leader = 2 * running.len() > self.evidence.nodes.len();
+        if !has_leader || self.evidence.healthy() {
+            return None;
+        }
+
+        let detail = "a write without effect, so that it sends what the others lack";
+        let step = Step::changes("wake the leader of Khepri", detail)
+            .try_run(membership::write_to_khepri(self.target, &running[0]))
+            .done("leader of Khepri asked to send its log");
+        Some(step)
+    }
+
+    /// Whether an earlier run has left a force boot or missing ordinals in the StatefulSet.
+    fn is_left_changed(&self) -> bool {
+        let fields = ["/spec/template", "/spec/ordinals", "/spec/updateStrategy"];
+        fields.iter().any(|field| self.has_earlier_run_changed(field))
+    }
+
+    /// Recreates the pods together, so that none waits longer than the others.
+    fn recreate_stuck_pods(&self) -> Option<Step> {
+        let pods = self.pods_where(|pod| {
+            // Brokers that could not find each other do not try again.
+            let is_isolated =
+                self.state.hides_not_ready_pods && matches!(pod.state, PodState::Booting(_));
+            pod.needs_recreation() || is_isolated || self.needs_new_start(&pod.name)
+        });
+        if pods.is_empty() {
+            return None;
+        }
+
+        let list = pods.join(", ");
+        let step = Step::changes(format!("recreate {list}"), "starts their brokers; volumes stay")
+            .done(format!("{list} recreated"));
+        Some(roll::delete_stuck_pods(self.state, step, &pods))
+    }
+
+    fn needs_new_start(&self, pod: &str) -> bool {
+        self.needs_repair(pod) || self.evidence.node(pod).is_some_and(BrokerEvidence::is_stopped)
+    }
+
+    fn scale_up(&self) -> Step {
+        let step = Step::changes("start all brokers", "").done("all brokers started");
+        start::start_first(self.state, step, self.names.pods.len())
+    }
+
+    /// The StatefulSet is recreated because `podManagementPolicy` is immutable.
+    fn recreate_as_parallel(&self) -> Step {
+        let title = format!("StatefulSet {}", self.names.stateful_set);
+        let step = Step::changes(&title, "recreated as Parallel, so that all pods start at once")
+            .done(format!("{title} is Parallel"));
+
+        // A waiting broker continues when the others start. Its pod must be recreated if it has a
+        // leftover force boot, or if the broker cannot find the others any more.
+        let can_continue = !self.is_left_changed() && !self.state.hides_not_ready_pods;
+        self.recreate_statefulset(step, &self.desired, |pod| {
+            can_continue
+                && matches!(pod.state, PodState::Booting(_))
+                && !self.needs_new_start(&pod.name)
+        })
+    }
+}

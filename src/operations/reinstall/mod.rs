@@ -1,0 +1,69 @@
+//! Replaces a release with a new installation: the common part of a rebuild and a restore.
+
+use anyhow::Result;
+
+use crate::context::Context;
+use crate::error::Failure;
+use crate::error::exit_code::ExitCode;
+use crate::live::Live;
+use crate::live::credentials::{self, ResolvedCredentials, users};
+use crate::live::observe::require_permissions;
+use crate::live::state::ClusterState;
+use crate::operations::deploy::prepare::{self, PreparedPlan};
+use crate::operations::deploy::prerequisites;
+use crate::operations::deploy::release_change::{Operation, OptIns};
+use crate::operations::helm_release::pending;
+use crate::operations::lifecycle::delete;
+use crate::profile::{Profile, Release};
+
+pub mod rebuild;
+
+/// Applies what is left of the profile after the main part of a rebuild or a restore.
+pub(crate) fn finish(context: &Context, release: &Release) -> Result<ExitCode> {
+    let local = credentials::local(context, &release.profile)?;
+    let mut state = fetch_release(context, release)?;
+    let credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
+
+    let mut prepared = plan_installation(context, release, state, credentials, false)?;
+    context.run_plan(&prepared.plan, &mut prepared.found.secrets)
+}
+
+/// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and
+/// checks that Helm can delete it.
+pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live> {
+    let opt_ins = OptIns { replaces_release: true, ..OptIns::default() };
+    let state = prepare::read_to_change(context, release, false, opt_ins)?;
+    require_permissions(&state, &release.target)?;
+
+    require_own_release(&release.profile, &state)?;
+    prerequisites::repair(context, release, &state, OptIns::default())?;
+    pending::require_no_running_helm(release, &state, context.now())?;
+    Ok(state)
+}
+
+pub(crate) fn plan_installation(
+    context: &Context,
+    release: &Release,
+    mut state: Live,
+    credentials: ResolvedCredentials,
+    replaces_release: bool,
+) -> Result<PreparedPlan> {
+    state.users = users::fetch(&context.tools, release, &state)?;
+    // The import may give the profile's `users` old passwords, so the plan writes all of them
+    // afterwards.
+    if let Some(report) = state.users.as_mut().and_then(|users| users.report.as_mut().ok()) {
+        report.existing.clear();
+    }
+
+    let opt_ins = OptIns { replaces_release, ..OptIns::default() };
+    prepare::plan_change(context, release, &state, credentials, Some(Operation::Install), opt_ins)
+}
+
+/// Refuses to delete a release that the profile does not describe, or that Helm could not install
+/// again.
+pub(crate) fn require_own_release(profile: &Profile, state: &ClusterState) -> Result<(), Failure> {
+    if state.release.is_missing() && state.stateful_set.is_some() {
+        return Err(delete::not_adopted(profile));
+    }
+    delete::require_own_release(profile, state)
+}

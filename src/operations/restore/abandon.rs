@@ -1,0 +1,200 @@
+//! Gives up a restore, and brings back the release that it was replacing.
+
+use anyhow::Result;
+
+use super::old_release::{Volumes, delete_command, has_unused_volumes};
+use crate::context::Context;
+use crate::engine::{Condition, Plan, Step};
+use crate::error::exit_code::ExitCode;
+use crate::kube::annotations::BOOTED_TAG;
+use crate::kube::kubectl;
+use crate::live::Live;
+use crate::live::journal::{self, Operation, ReplacedRelease, RestoreStage};
+use crate::live::state::IMAGE_TAG;
+use crate::operations::brokers::login::log_in;
+use crate::operations::brokers::removal::{self, Kept};
+use crate::operations::brokers::start;
+use crate::operations::brokers::volumes::{BringBack, BrokerVolume};
+use crate::operations::reinstall;
+use crate::profile::Release;
+use crate::system::units::count;
+use crate::text::{mqctl, text};
+
+/// Returns `None` if there is nothing to undo: no restore is unfinished, and the volumes from before
+/// the last one are gone.
+pub(crate) fn run(context: &Context, release: &Release) -> Result<Option<ExitCode>> {
+    let mut live = reinstall::fetch_release(context, release)?;
+
+    let plan = match plan_return(context, &live)? {
+        Some(plan) => plan,
+        None if live.journal.restore().is_some() => end_restore(context, &live)?,
+        None => return Ok(None),
+    };
+    let plan = Plan { timeout: context.timeout_or(plan.timeout), ..plan.abandoning() };
+    context.run_plan(&plan, &mut live.secret.take().unwrap_or_default()).map(Some)
+}
+
+/// Returns `None` unless all old volumes still exist.
+fn plan_return(context: &Context, live: &Live) -> Result<Option<Plan>> {
+    let Some(old) = &live.journal.replaced else { return Ok(None) };
+    if is_untouched(live, old) {
+        return Ok(Some(keep_running(live, old)));
+    }
+
+    let volumes = Volumes::fetch(context, live)?;
+    let found: Option<Vec<_>> = old.volumes.iter().map(|it| volumes.find(it).cloned()).collect();
+    Ok(found.map(|old_volumes| bring_back(live, old, &old_volumes, volumes.in_place)))
+}
+
+/// Whether the restore was interrupted before it stopped a broker.
+fn is_untouched(live: &Live, old: &ReplacedRelease) -> bool {
+    let deployed = live.release.get().filter(|release| release.deployed());
+    let revision = deployed.and_then(|release| release.revision.parse().ok());
+    let is_whole = live.stateful_set.as_ref().is_some_and(|set| set.replicas == live.size());
+    let is_in_place = |volume: &String| {
+        let mut claims = live.claims.iter().filter(|it| it.metadata.deletion_timestamp.is_none());
+        claims.any(|claim| claim.spec.volume_name == *volume)
+    };
+
+    revision.is_some()
+        && revision == old.revision
+        && is_whole
+        && old.volumes.iter().all(is_in_place)
+}
+
+fn keep_running(live: &Live, old: &ReplacedRelease) -> Plan {
+    let mut steps = Vec::from_iter(start::withdraw_announcement(live));
+    steps.push(forget_restore(live, old));
+    steps.extend(wait_for_brokers(live, old));
+
+    Plan {
+        summary: "abandon the restore, which hasn't stopped any broker".to_owned(),
+        next_steps: vec![text!["Abandoned. Next: ", mqctl!["status", live.release().profile.name]]],
+        ..Plan::new("abandon", live.release(), live, steps)
+    }
+}
+
+/// `in_place` are the volumes that the brokers have now. They are set aside, because clients may
+/// have published to them.
+fn bring_back(
+    live: &Live,
+    old: &ReplacedRelease,
+    old_volumes: &[BrokerVolume],
+    in_place: Vec<BrokerVolume>,
+) -> Plan {
+    let Release { profile, target, .. } = live.release();
+    let mut restored = in_place.clone();
+    restored.retain(|volume| !old_volumes.contains(volume));
+
+    let mut steps = Vec::from_iter(block_other_commands(live, old));
+    let kept = Kept { volumes: in_place, helm_history: old.revision.is_some() };
+    steps.extend(removal::replace(live, &kept));
+
+    let volumes = count(old_volumes.len(), "old volume");
+    let mut step = Step::changes(format!("bring back {volumes}"), "under their original names");
+    step.needs_release_name = Some("this goes back to the data from before the restore");
+    for volume in old_volumes {
+        step = step.action(BringBack(volume.clone()));
+    }
+    steps.push(step.done(format!("{volumes} brought back")));
+
+    if let Some(revision) = old.revision {
+        let step = Step::changes("helm rollback", format!("to revision {revision}"));
+        steps.push(removal::reinstate(live, step, revision).done("release rolled back"));
+    }
+
+    // The restore ends before the wait, so that `mqctl recover` can help if the brokers don't start.
+    steps.push(forget_restore(live, old));
+
+    let next = if old.revision.is_some() {
+        steps.extend(wait_for_brokers(live, old));
+        mqctl!["status", profile.name]
+    } else {
+        mqctl!["install", profile.name]
+    };
+
+    let mut next_steps = vec![text!["The data from before the restore is back. Next: ", next]];
+    next_steps.push(text![
+        "If you changed the profile for the restore, change it back and run: ",
+        mqctl!["upgrade", profile.name]
+    ]);
+    if !restored.is_empty() {
+        let kept =
+            "The restored volumes are kept, in case clients have used them. To delete them: ";
+        next_steps.push(text![kept, delete_command(target, &restored)]);
+    }
+
+    Plan {
+        summary: format!("go back to the data from before the restore of {}", old.backup.id),
+        next_steps,
+        ..Plan::new("abandon", live.release(), live, steps)
+    }
+}
+
+/// Brokers that weren't ready before the restore may never be.
+fn wait_for_brokers(live: &Live, old: &ReplacedRelease) -> Vec<Step> {
+    let Some(brokers) = old.ready_brokers else { return Vec::new() };
+
+    let wait = Step::reads("wait for the old brokers", "")
+        .wait(Condition::AllReady)
+        .done(format!("{} ready", count(brokers, "broker")));
+    vec![wait, log_in(&live.release().with_size(brokers))]
+}
+
+/// If mqctl is killed while it swaps the volumes, no command may start brokers on what is in place.
+fn block_other_commands(live: &Live, old: &ReplacedRelease) -> Option<Step> {
+    let stage = live.journal.restore().map(|restore| restore.stage);
+    if matches!(stage, Some(RestoreStage::Clearing | RestoreStage::Filling)) {
+        return None;
+    }
+
+    let restore = Operation::Restore(journal::Restore {
+        backup: old.backup.clone(),
+        stage: RestoreStage::Clearing,
+        starts_links: false,
+    });
+    let step = Step::changes("note the return", "so that the same command can finish it")
+        .record(live.target(), move |journal| journal.operation = Some(restore.clone()));
+    Some(step.done("return noted"))
+}
+
+/// Also records the version of the old volumes again, which protects them from a downgrade.
+fn forget_restore(live: &Live, old: &ReplacedRelease) -> Step {
+    let Release { target, names, .. } = live.release();
+
+    let mut step = Step::changes("end the restore", "in the journal");
+    for (key, tag) in [(IMAGE_TAG, &old.image_tag), (BOOTED_TAG, &old.booted_tag)] {
+        if let Some(tag) = tag {
+            step = step.run(kubectl::annotate_secret(target, &names.secret, key, tag));
+        }
+    }
+
+    let forget = |journal: &mut journal::Journal| {
+        journal.operation = None;
+        journal.replaced = None;
+        journal.size_before_shutdown = None;
+    };
+    step.record(target, forget).done("restore ended")
+}
+
+/// For a restore with nothing to go back to. Its volumes stay if a broker has started on them.
+/// Otherwise they are deleted even if they are filled, because any other command would start their
+/// brokers together.
+fn end_restore(context: &Context, live: &Live) -> Result<Plan> {
+    let release = live.release();
+
+    let mut steps = Vec::new();
+    if has_unused_volumes(live) {
+        let kept = Kept { volumes: Volumes::fetch(context, live)?.in_place, helm_history: false };
+        steps.extend(removal::replace(live, &kept));
+    }
+    let end = Step::changes("end the restore", "in the journal")
+        .record(&release.target, |journal| journal.replaced = None);
+    steps.push(end.done("restore ended"));
+
+    Ok(Plan {
+        summary: "abandon the restore".to_owned(),
+        next_steps: vec![text!["Abandoned. Next: ", mqctl!["install", release.profile.name]]],
+        ..Plan::new("abandon", release, live, steps)
+    })
+}

@@ -1,0 +1,255 @@
+//! Refuses a restore that cannot work. `rendered` is the output of `helm template` for the profile.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Result;
+use semver::Version;
+
+use crate::chart::ChartRef;
+use crate::context::Context;
+use crate::engine::{Plan, Step};
+use crate::error::{ErrorKind, Failure};
+use crate::live::state::ClusterState;
+use crate::live::state::backup::BackupId;
+use crate::live::state::lineage::{self, RECENT_FOR};
+use crate::operations::backup::archive::CheckArchives;
+use crate::operations::backup::manifest::BrokerCopy;
+use crate::operations::backup::repository::Backup;
+use crate::profile::Release;
+use crate::rabbitmq::versions::Series;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::{count, named};
+use crate::system::yaml;
+use crate::text::printable::one_line;
+use crate::text::{Text, mqctl};
+use crate::ui::output::format_bytes;
+use crate::ui::prompt;
+
+fn refusal(message: &str) -> Failure {
+    Failure::before_changes(ErrorKind::Mismatch, one_line(message))
+}
+
+fn needs_setting(message: &str, setting: String) -> Result<(), Failure> {
+    Err(refusal(message).hint(Text::setting(setting).comment("in the profile")))
+}
+
+pub(crate) fn require_fitting(
+    release: &Release,
+    backup: &Backup,
+    rendered: &str,
+) -> Result<(), Failure> {
+    let Release { profile, names, .. } = release;
+    let manifest = &backup.manifest;
+
+    let brokers = manifest.copies.len();
+    if names.pods.len() != brokers {
+        let message = format!(
+            "the backup has {}, and the profile {}",
+            count(brokers, "broker"),
+            names.pods.len()
+        );
+        return needs_setting(&message, format!("replicas: {brokers}"));
+    }
+    require_same_names(release, backup, rendered)?;
+    require_version(release, &manifest.newest().version)?;
+
+    let needed = manifest.copies.iter().map(BrokerCopy::needed_bytes).max().unwrap_or_default();
+    if profile.storage.size.bytes() < needed {
+        let size = &profile.storage.size;
+        let message =
+            format!("`storage.size`: {size} is too small, a broker needs {}", format_bytes(needed));
+        return needs_setting(
+            &message,
+            format!("storage: {{size: {}Gi}}", needed.div_ceil(1 << 30)),
+        );
+    }
+
+    if profile.credentials.username != manifest.username {
+        let message = format!("the first user of the backup is `{}`", manifest.username);
+        let username = yaml::scalar(&manifest.username);
+        return needs_setting(&message, format!("credentials: {{username: {username}}}"));
+    }
+
+    let starts_in_order = yaml::parse_documents(rendered).iter().any(|object| {
+        object["kind"] == "StatefulSet" && object["spec"]["podManagementPolicy"] != "Parallel"
+    });
+    if starts_in_order && manifest.newest().khepri && brokers > 1 {
+        let message = "the pods would start in order, but Khepri boots only with a majority";
+        return needs_setting(message, profile.parallel_setting());
+    }
+    Ok(())
+}
+
+/// Staging, or a rehearsal in another cluster, may write to the same repository.
+pub(crate) fn require_own(
+    release: &Release,
+    state: &ClusterState,
+    backup: &Backup,
+    flags: &[&str],
+) -> Result<(), Failure> {
+    let entry = &backup.entry;
+    if !state.has_existing_data() || entry.is_from(&release.target, state) {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the newest backup comes from another installation, in namespace `{}`",
+        entry.namespace
+    );
+    let restore = mqctl!["backup", "restore", release.profile.name, entry.id].args(flags);
+    Err(refusal(&message).hint(restore.comment("replaces the data with it anyway")))
+}
+
+/// After a loss of data, the newest backup lacks just what the user probably wants back.
+pub(crate) fn require_no_recent_loss(
+    context: &Context,
+    release: &Release,
+    newest: &Backup,
+    flags: &[&str],
+) -> Result<()> {
+    let Backup { repository, entry, manifest } = newest;
+    let mut losses = manifest.lineage.losses.clone();
+    if !losses.is_empty() {
+        // The backup from before a loss may be in another repository, or deleted by hand.
+        let entries = repository.entries(release.name())?;
+        losses.retain(|loss| entries.iter().any(|it| it.id == loss.backup.id && it.is_complete()));
+    }
+
+    let now = Timestamp(context.now().as_second());
+    let Some(loss) = lineage::best_to_restore(&losses, RECENT_FOR, now) else { return Ok(()) };
+
+    let restore = |id: &BackupId, moment: &str, messages: u64| {
+        let command = mqctl!["backup", "restore", release.profile.name, id].args(flags);
+        command.comment(format!("{moment} the loss, {}", count(messages, "message")))
+    };
+    let message = format!(
+        "the newest backup was made after {}, so name the one that you want to restore",
+        loss.cause
+    );
+    Err(refusal(&message)
+        .hint(restore(&loss.backup.id, "before", loss.backup.messages))
+        .hint(restore(&entry.id, "after", manifest.messages()))
+        .into())
+}
+
+/// RabbitMQ cannot rename a broker. Under another name it starts empty, beside the data.
+fn require_same_names(release: &Release, backup: &Backup, rendered: &str) -> Result<(), Failure> {
+    let Release { profile, target, names } = release;
+    let node = &backup.manifest.newest().node;
+    // `rabbit@POD.SERVICE.NAMESPACE.svc.DOMAIN`, which may end after each of the first three parts.
+    let parts: Vec<&str> = node.splitn(5, '.').collect();
+    let is_builtin = profile.chart == ChartRef::Builtin && !profile.uses_operator();
+
+    // The rest of the volume is the broker's home folder, in which Erlang looks for code to run.
+    let is_in_data_folder =
+        |copy: &BrokerCopy| Path::new(&copy.folder).starts_with(&names.data_dir);
+    let has_same_chart = names.pods == backup.manifest.pods()
+        && names.volume == backup.manifest.mount
+        && backup.manifest.copies.iter().all(is_in_data_folder)
+        && parts.get(1).is_none_or(|service| *service == names.headless_service())
+        && (is_builtin || backup.manifest.claim_annotations.is_empty() || profile.uses_operator());
+    if !has_same_chart {
+        let message =
+            format!("the data belongs to `{node}`, and this chart has other names or paths");
+        return Err(refusal(&message).hint("use the `chart` and the `values` that the release had"));
+    }
+
+    let needed = if parts.len() > 2 { "full" } else { "portable" };
+    if is_builtin
+        && profile.values.get("nodeNames").is_some_and(|given| given != needed && given != "")
+    {
+        return needs_setting(
+            &format!("the data belongs to `{node}`"),
+            format!("values: {{nodeNames: {needed}}}"),
+        );
+    }
+    if let Some(namespace) = parts.get(2).filter(|namespace| **namespace != target.namespace) {
+        let message =
+            format!("the data belongs to `{node}`, so it runs only in namespace `{namespace}`");
+        return Err(refusal(&message)
+            .hint(format!("pass -n {namespace}; the Kubernetes cluster may be another")));
+    }
+    if let Some(domain) = parts.get(4).filter(|domain| !rendered.contains(**domain)) {
+        let message =
+            format!("the data belongs to `{node}`, so it needs the cluster domain `{domain}`");
+        return Err(
+            refusal(&message).hint("use a cluster with that domain, and set it in `values`")
+        );
+    }
+    Ok(())
+}
+
+/// A newer series needs the checks and the steps of `upgrade`.
+fn require_version(release: &Release, saved: &str) -> Result<(), Failure> {
+    let tag = &release.profile.image.tag;
+    let (number, variant) = tag.split_at(tag.find(['-', '@']).unwrap_or(tag.len()));
+    let versions = Version::parse(number).ok().zip(Version::parse(saved).ok());
+    if Series::parse(tag) == Series::parse(saved) && versions.is_none_or(|(now, then)| now >= then)
+    {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the backup is from RabbitMQ {saved}, and the profile has {number}; a restore needs that \
+         version or a later patch of it"
+    );
+    let variant = variant.split('@').next().unwrap_or_default();
+    needs_setting(&message, release.profile.line_for_tag(&format!("{saved}{variant}")))
+}
+
+/// Returns the warning about the links that will start. They log in to other brokers with their
+/// stored passwords, and take messages there.
+///
+/// # Errors
+/// The user does not agree, or cannot be asked.
+pub(crate) fn starting_links(
+    context: &Context,
+    release: &Release,
+    backup: &Backup,
+    rendered: &str,
+    has_agreed: bool,
+) -> Result<Option<Text>> {
+    if release.profile.rehearsal_of.is_some() {
+        return Ok(None);
+    }
+
+    // Other charts may have their plugins in a Secret or in the image.
+    let shows_plugins = release.profile.uses_embedded_chart();
+    let links = backup.manifest.newest().links.iter();
+    let names: Vec<String> = links
+        .filter(|link| !shows_plugins || rendered.contains(&format!("rabbitmq_{}", link.plugin)))
+        .map(|link| format!("{} `{}`", link.plugin, link.name))
+        .collect();
+    if names.is_empty() {
+        return Ok(None);
+    }
+
+    let warning = format!(
+        "these links start with the brokers, and may take messages from other clusters: {}",
+        named(&names)
+    );
+    let is_allowed = has_agreed
+        || context.globals.dry_run
+        || (context.may_ask() && prompt::agrees(&format!("{warning}. Let them start?"))?);
+    if is_allowed {
+        return Ok(Some(warning.into()));
+    }
+
+    let failure = Failure::before_changes(ErrorKind::Usage, warning).hint("add --start-links");
+    if !shows_plugins {
+        return Err(failure.into());
+    }
+    Err(failure.hint("or remove their plugins from the profile; the links then stay off").into())
+}
+
+pub(crate) fn check_archives(release: &Release, backup: &Arc<Backup>) -> Plan {
+    let size = format_bytes(backup.manifest.bytes());
+    let step = Step::reads("check the backup", &size)
+        .action(CheckArchives(Arc::clone(backup)))
+        .done(format!("backup {} has its checksums ({size})", backup.entry.id));
+    Plan {
+        lease: None,
+        ..Plan::new("backup restore", release, &ClusterState::default(), vec![step])
+    }
+}

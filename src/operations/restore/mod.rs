@@ -1,0 +1,9 @@
+//! Restores a backup, and keeps the old release until that has succeeded.
+
+pub(crate) mod abandon;
+pub(crate) mod checks;
+pub(crate) mod dependencies;
+pub(crate) mod old_release;
+pub(crate) mod planner;
+mod rehearsal;
+mod trial_pod;

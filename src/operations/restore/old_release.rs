@@ -1,0 +1,318 @@
+//! The release that a restore replaces. Its volumes and its Helm revision are kept until the
+//! message counts agree, so that `mqctl abandon` can bring it back.
+
+use anyhow::Result;
+
+use crate::chart::ResourceNames;
+use crate::context::Context;
+use crate::engine::execution::Execution;
+use crate::engine::report::Finding as _;
+use crate::engine::{Step, Task};
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
+use crate::kube::objects::{self, Kind};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::Live;
+use crate::live::journal::{ReplacedRelease, RestoreStage};
+use crate::live::observe::{StateQuery, require_readable};
+use crate::live::preview::quota;
+use crate::live::state::{ClusterState, VolumeClaim};
+use crate::operations::backup::counts::Comparison;
+use crate::operations::backup::repository::Backup;
+use crate::operations::brokers::removal::Kept;
+use crate::operations::brokers::volumes::{self, BrokerVolume};
+use crate::profile::Release;
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+use crate::system::units::count;
+use crate::text::{Command, Text, mqctl, text};
+use crate::ui::output;
+
+/// In seconds. A release that has run on restored data for longer has data of its own to go back to.
+const SAME_INCIDENT: i64 = 24 * 3600;
+
+/// The volumes that exist before a restore, or before it's abandoned.
+pub(super) struct Volumes {
+    /// Those of the present brokers that may have data.
+    pub(super) in_place: Vec<BrokerVolume>,
+    /// Those that a restore or a move has set aside earlier.
+    set_aside: Vec<BrokerVolume>,
+}
+
+impl Volumes {
+    /// # Errors
+    /// The user may not set the volumes aside.
+    pub(super) fn fetch(context: &Context, live: &Live) -> Result<Self> {
+        let old_claims = volumes::fetch_old_claims(context, live.target())?;
+        let set_aside =
+            old_claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
+
+        let mut in_place: Vec<BrokerVolume> = live.claims.iter().map(BrokerVolume::new).collect();
+        in_place.retain(|it| !it.volume.is_empty());
+        if has_unused_volumes(live) {
+            let replaced = live.journal.replaced.as_ref();
+            in_place.retain(|it| replaced.is_some_and(|old| old.volumes.contains(&it.volume)));
+        }
+
+        Ok(Self {
+            in_place: retain_existing(context, live, in_place)?,
+            set_aside: set_aside.map(BrokerVolume::new).collect(),
+        })
+    }
+
+    /// Finds the `PersistentVolume` with this name, whether it's in place or set aside.
+    pub(super) fn find(&self, volume: &str) -> Option<&BrokerVolume> {
+        self.in_place.iter().chain(&self.set_aside).find(|it| it.volume == volume)
+    }
+}
+
+/// Whether an interrupted restore has created the volumes, and no broker has started on them.
+pub(super) fn has_unused_volumes(state: &ClusterState) -> bool {
+    let Some(restore) = state.journal.restore() else { return false };
+    let is_waiting = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
+    let is_early = match restore.stage {
+        RestoreStage::Filling => true,
+        RestoreStage::Filled => is_waiting,
+        RestoreStage::Clearing | RestoreStage::Counted => false,
+    };
+
+    // The journal may be forged, so the cluster has to confirm that the volumes are new. A real
+    // restore creates mqctl's Secret first, and that records the first boot.
+    let secret = &state.secret_annotations;
+    is_early && secret.exists && secret.booted.is_none() && state.ready().next().is_none()
+}
+
+/// Leaves out the claims whose volume has been deleted, which may be the reason for the restore.
+fn retain_existing(
+    context: &Context,
+    live: &Live,
+    mut wanted: Vec<BrokerVolume>,
+) -> Result<Vec<BrokerVolume>> {
+    if wanted.is_empty() {
+        return Ok(wanted);
+    }
+
+    let target = live.target();
+    let names: Vec<&str> = wanted.iter().map(|it| it.volume.as_str()).collect();
+    let objects: Vec<String> =
+        names.iter().map(|name| format!("persistentvolume/{name}")).collect();
+    let calls = [
+        kubectl::get(target, &objects),
+        volumes::check_permission(target, &names).command().clone(),
+    ];
+
+    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+    if replies.iter().any(|reply| reply.stderr.contains("(Forbidden)")) {
+        return Err(missing_permission(live.release()).into());
+    }
+    require_readable(&replies[0])?;
+
+    let mut existing = kubectl::items(&replies[0]);
+    existing.retain(|volume| volume["metadata"]["deletionTimestamp"].is_null());
+    wanted.retain(|it| existing.iter().any(|volume| objects::name(volume) == it.volume));
+    Ok(wanted)
+}
+
+fn missing_permission(release: &Release) -> Failure {
+    let message = "mqctl keeps the old volumes until a restore has succeeded, but you may not \
+                   get and patch PersistentVolumes";
+    Failure::before_changes(ErrorKind::PermissionDenied, message)
+        .code(ErrorCode::Rights)
+        .hint("ask an administrator for these cluster-wide permissions")
+        .hint(give_up_hint(release))
+}
+
+fn require_quota(context: &Context, release: &Release, live: &Live, kept: &Kept) -> Result<()> {
+    let is_kept = |claim: &VolumeClaim| kept.volumes.contains(&BrokerVolume::new(claim));
+    let (set_aside, deleted): (Vec<_>, Vec<_>) = live.claims.iter().cloned().partition(is_kept);
+
+    let outcome = quota::require_room_to_replace(&context.tools, release, &deleted, &set_aside);
+    outcome.map_err(|error| match error.downcast::<Failure>() {
+        Ok(mut failure) if !set_aside.is_empty() => {
+            failure.message += ", because the old ones are kept until the restore has succeeded";
+
+            // With its code, the hints would be replaced by the advice to use smaller volumes.
+            failure.code = None;
+            failure.hint(give_up_hint(release)).into()
+        }
+        Ok(failure) => failure.into(),
+        Err(error) => error,
+    })
+}
+
+/// The way out if the old volumes can't be kept.
+fn give_up_hint(release: &Release) -> Text {
+    mqctl!["delete", release.profile.name, "--purge"]
+        .comment("or give up the present data, and then restore")
+}
+
+/// What a restore does with the release that it finds.
+pub(crate) struct OldRelease {
+    /// What `mqctl abandon` needs. `None` if there is no data to go back to.
+    pub(super) record: Option<ReplacedRelease>,
+    pub(super) kept: Kept,
+    /// The claims that are deleted once the restore has succeeded.
+    obsolete: Vec<String>,
+    /// The volumes of the old release that an earlier run has set aside.
+    pub(super) already_aside: Vec<BrokerVolume>,
+}
+
+impl OldRelease {
+    /// For a restore that starts from the beginning, and installs `release`.
+    ///
+    /// # Errors
+    /// The old volumes can't be kept, for lack of permissions or of quota.
+    pub(crate) fn fetch(
+        context: &Context,
+        release: &Release,
+        live: &Live,
+        backup: &Backup,
+    ) -> Result<Self> {
+        let volumes = Volumes::fetch(context, live)?;
+
+        // If the user is still trying backups, the release to go back to is the one from before the
+        // first attempt.
+        let now = Timestamp(context.now().as_second());
+        let is_another_attempt = |earlier: &ReplacedRelease| {
+            let is_intact = earlier.volumes.iter().all(|name| volumes.find(name).is_some());
+            live.journal.restore().is_some()
+                || (is_intact && now < earlier.since.plus(SAME_INCIDENT))
+        };
+        let earlier = live.journal.replaced.clone().filter(is_another_attempt);
+        let record = earlier.or_else(|| describe(live, &volumes.in_place, backup, now));
+
+        let recorded = record.iter().flat_map(|record| &record.volumes);
+        let mut already_aside: Vec<_> =
+            recorded.filter_map(|name| volumes.find(name)).cloned().collect();
+        already_aside.retain(|volume| !volumes.in_place.contains(volume));
+
+        let all = already_aside.iter().chain(&volumes.in_place);
+        let obsolete = all.map(BrokerVolume::old_claim).collect();
+
+        let helm_history = record.as_ref().is_some_and(|record| record.revision.is_some());
+        let kept = Kept { volumes: volumes.in_place, helm_history };
+        require_quota(context, release, live, &kept)?;
+        Ok(Self { record, kept, obsolete, already_aside })
+    }
+
+    /// For a restore whose new volumes are already filled.
+    pub(crate) fn fetch_recorded(context: &Context, live: &Live) -> Result<Self> {
+        let record = live.journal.replaced.clone();
+
+        let mut obsolete = Vec::new();
+        if let Some(record) = &record {
+            let mut claims = volumes::fetch_old_claims(context, live.target())?;
+            claims.retain(|claim| record.volumes.contains(&claim.spec.volume_name));
+            obsolete.extend(claims.into_iter().map(|claim| claim.metadata.name));
+        }
+        Ok(Self { record, kept: Kept::default(), obsolete, already_aside: Vec::new() })
+    }
+
+    /// This step has to follow the count of the messages.
+    pub(super) fn delete_volumes(&self) -> Option<Step> {
+        if self.obsolete.is_empty() {
+            return None;
+        }
+
+        let volumes = count(self.obsolete.len(), "old volume");
+        let step = Step::destroys(format!("delete {volumes}"), "only if no message is missing")
+            .action(DeleteOldVolumes(self.obsolete.clone()))
+            .done(format!("{volumes} deleted"));
+        Some(step)
+    }
+}
+
+fn describe(
+    live: &Live,
+    volumes: &[BrokerVolume],
+    backup: &Backup,
+    now: Timestamp,
+) -> Option<ReplacedRelease> {
+    if volumes.is_empty() {
+        return None;
+    }
+
+    // A failed or half-applied revision may not be what the brokers ran.
+    let deployed = live.release.get().filter(|release| release.deployed());
+    let ready = live.stateful_set.as_ref().filter(|set| set.replicas > 0 && set.all_ready());
+    Some(ReplacedRelease {
+        backup: backup.note().without_lineage(),
+        since: now,
+        volumes: volumes.iter().map(|it| it.volume.clone()).collect(),
+        revision: deployed.and_then(|release| release.revision.parse().ok()),
+        ready_brokers: ready.map(|set| set.replicas),
+        image_tag: live.secret_annotations.tag.clone(),
+        booted_tag: live.secret_annotations.booted.clone(),
+    })
+}
+
+#[derive(Debug)]
+struct DeleteOldVolumes(Vec<String>);
+
+impl DeleteOldVolumes {
+    fn delete(&self, target: &Target) -> Op {
+        let claims: Vec<_> =
+            self.0.iter().map(|name| Kind::PersistentVolumeClaim.named(name)).collect();
+        kubectl::delete(target, &claims)
+    }
+}
+
+impl Task for DeleteOldVolumes {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.delete(target)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        if run.report.finding::<Comparison>().has_losses() {
+            run.done_message = Some("old volumes kept, because messages are missing".to_owned());
+            return Ok(());
+        }
+
+        let target = &run.plan.target;
+        run.require(self.delete(target).command())?;
+        run.record(&target.release, &|journal| journal.replaced = None)
+    }
+}
+
+/// The command that deletes these volumes after they have been set aside.
+pub(super) fn delete_command(target: &Target, volumes: &[BrokerVolume]) -> Command {
+    let claims: Vec<String> = volumes.iter().map(BrokerVolume::old_claim).collect();
+    target.kubectl(&["delete", "pvc"]).args(&claims)
+}
+
+/// Tells the user about the volumes that are still set aside when a restore ends, however it ends.
+pub(crate) fn report_kept_volumes(context: &Context, release: &Release) {
+    // If this fails, so has the restore, and its error matters more.
+    if !context.globals.dry_run {
+        try_to_report(context, release).ok();
+    }
+}
+
+fn try_to_report(context: &Context, release: &Release) -> Result<()> {
+    let target = &release.target;
+    let claims = volumes::fetch_old_claims(context, target)?;
+    if claims.is_empty() {
+        return Ok(());
+    }
+    let mut kept: Vec<BrokerVolume> = claims.iter().map(BrokerVolume::new).collect();
+
+    let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &[]) };
+    let live = Live::observe(&context.tools, &query)?;
+    let Some(replaced) = &live.journal.replaced else {
+        let warning = "volumes from an earlier restore or move are still kept; to delete them: ";
+        output::print_warning(text![warning, delete_command(target, &kept)]);
+        return Ok(());
+    };
+
+    let abandon = mqctl!["abandon", release.profile.name];
+    output::print_warning("the volumes from before the restore are kept");
+    output::print_hint(abandon.comment("brings the old cluster back"));
+    if live.journal.restore().is_none() {
+        kept.retain(|it| replaced.volumes.contains(&it.volume));
+        output::print_hint(delete_command(target, &kept).comment("or accept the restore"));
+    }
+    Ok(())
+}

@@ -1,0 +1,336 @@
+//! Plans a restore: an installation that fills its volumes before the brokers boot.
+//!
+//! The StatefulSet creates the claims, so that Kubernetes places the volumes as it places the pods.
+
+use std::mem;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result};
+use serde_json::{Value, json};
+
+use super::old_release::OldRelease;
+use super::trial_pod;
+use crate::chart::{ChartRef, ResourceNames};
+use crate::engine::execution::Execution;
+use crate::engine::journal::record;
+use crate::engine::{Action, Condition, Plan, Step, Task, create_secret, operator};
+use crate::error::Failure;
+use crate::kube::annotations::BOOTED_TAG;
+use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
+use crate::kube::objects::{self, Kind};
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::kube::{helper_pod, kubectl, recovery};
+use crate::live::Live;
+use crate::live::journal::{self, Journal, Operation, RestoreStage};
+use crate::live::observe::StateQuery;
+use crate::operations::backup::archive::Unpack;
+use crate::operations::backup::counts;
+use crate::operations::backup::delays::Holds;
+use crate::operations::backup::repository::Backup;
+use crate::operations::backup::volumes::{self, Volumes};
+use crate::operations::brokers::login::log_in;
+use crate::operations::brokers::volumes::KeepAside;
+use crate::operations::brokers::{removal, shutdown, start};
+use crate::operations::deploy::steps::read_back;
+use crate::profile::Release;
+use crate::rabbitmq::broker::Function;
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretKind;
+use crate::text::{Text, mqctl, text};
+
+pub(crate) struct Restore<'a> {
+    pub(crate) release: &'a Release,
+    pub(crate) backup: &'a Arc<Backup>,
+    /// The first user had another password than the profile has now.
+    pub(crate) sets_password: bool,
+}
+
+impl Restore<'_> {
+    /// `install` is the installation on the cluster without the objects in `old`. `new_set` is the
+    /// StatefulSet that it creates.
+    pub(crate) fn plan(
+        &self,
+        mut install: Plan,
+        old: &Live,
+        old_release: &OldRelease,
+        new_set: &Value,
+        note: &journal::Restore,
+    ) -> Result<Plan> {
+        let backup = self.backup;
+        let mut before_helm = mem::take(&mut install.steps);
+        let comparison = before_helm.pop_if(|step| step.is(read_back::STEP));
+        let helm = before_helm
+            .iter()
+            .position(operator::deploys)
+            .context("the installation has no Helm step")?;
+        let after_helm = before_helm.split_off(helm + 1);
+        let helm = before_helm.pop();
+
+        // Creating the Secret also creates the Lease. Nothing else may change before the trial.
+        let mut steps: Vec<Step> =
+            before_helm.extract_if(.., |step| step.is(create_secret::STEP)).collect();
+        steps.extend(trial_pod::step(self.release, old, new_set));
+        steps.push(self.begin(old_release, note));
+        steps.extend(before_helm);
+
+        steps.extend(self.make_room(old, old_release, note));
+        steps.extend(self.hold_back());
+        steps.extend(helm);
+
+        steps.push(self.create_volumes(&objects::read::<StatefulSet>(new_set)?.spec)?);
+        steps.extend(self.fill_volumes(note));
+        steps.extend(self.start(old, 0));
+        steps.push(counts::compare(backup));
+        steps.extend(old_release.delete_volumes());
+        steps.push(self.finish(note));
+
+        steps.extend(after_helm);
+        steps.extend(comparison);
+
+        install.warnings.extend(self.warnings());
+        install.next_steps.insert(0, self.result().into());
+        Ok(Plan {
+            command: "backup restore",
+            summary: self.summary(),
+            steps,
+            fails_on_stuck_pods: true,
+            ..install
+        })
+    }
+
+    /// Plans what is left of the restore itself when all volumes are filled. An installation follows.
+    pub(crate) fn resume(
+        &self,
+        state: &Live,
+        old_release: &OldRelease,
+        note: &journal::Restore,
+    ) -> Plan {
+        let running = state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
+        let mut steps = self.start(state, running);
+        steps.push(counts::compare(self.backup));
+        steps.extend(old_release.delete_volumes());
+        steps.push(self.finish(note));
+        steps.push(Step::reads("all brokers ready", "").wait(Condition::AllReady));
+        steps.push(log_in(self.release));
+
+        Plan {
+            summary: self.summary(),
+            fails_on_stuck_pods: true,
+            ..Plan::new("backup restore", self.release, state, steps)
+        }
+    }
+
+    fn begin(&self, old_release: &OldRelease, note: &journal::Restore) -> Step {
+        let operation = Operation::Restore(note.clone());
+        let replaced = old_release.record.clone();
+
+        let mut step = Step::changes("note the restore", "so that it can be finished or abandoned");
+        if replaced.is_some() {
+            step.warnings.push(text![
+                "the old volumes are kept until the message counts agree; until then, this brings \
+                 the old cluster back: ",
+                mqctl!["abandon", self.release.profile.name]
+            ]);
+        }
+
+        let begin = move |journal: &mut Journal| {
+            journal.operation = Some(operation.clone());
+            journal.replaced.clone_from(&replaced);
+        };
+        step.record(&self.release.target, begin).done("restore noted")
+    }
+
+    /// Removes the old release. Any volume that appears after these steps belongs to the restore.
+    fn make_room(
+        &self,
+        old: &Live,
+        old_release: &OldRelease,
+        note: &journal::Restore,
+    ) -> Vec<Step> {
+        let Release { target, names, .. } = self.release;
+
+        let mut steps = Vec::new();
+        let mut last = Step::changes("note the progress", "in the journal").done("progress noted");
+        if old.release.is_present() || old.has_existing_data() {
+            steps = removal::replace(old, &old_release.kept);
+        } else {
+            // The volumes that this annotation describes may have been deleted by hand.
+            last = last.run(kubectl::remove_annotation(target, &names.secret, BOOTED_TAG));
+        }
+
+        for volume in &old_release.already_aside {
+            last = last.action(KeepAside(volume.clone()));
+        }
+        steps.push(last.action(self.record(note, RestoreStage::Filling)));
+        steps
+    }
+
+    fn summary(&self) -> String {
+        let Backup { entry, manifest, .. } = &**self.backup;
+        format!("restore {} from `{}`: {}", entry.id, entry.namespace, manifest.summary())
+    }
+
+    pub(crate) fn result(&self) -> String {
+        format!("{} has the data of backup {}.", self.release.name(), self.backup.entry.id)
+    }
+
+    fn warnings(&self) -> Vec<Text> {
+        let mut warnings =
+            vec!["messages that were consumed since the backup are delivered again; expired ones are gone".into()];
+        let origin = &self.backup.entry.namespace;
+        let namespace = &self.release.target.namespace;
+        if origin != namespace {
+            let risk = format!("anyone with access to `{namespace}` can then read its messages");
+            warnings.push(format!("the backup comes from namespace `{origin}`; {risk}").into());
+        }
+        if self.sets_password {
+            let user = &self.backup.manifest.username;
+            warnings.push(text![
+                format!("`{user}` gets the password of this profile, which is not the backup's; "),
+                "to keep that one, put the old secrets file beside the profile"
+            ]);
+        }
+        if !self.has_start_gate() {
+            let why = "this chart starts empty brokers for a moment, whose messages are deleted";
+            warnings.push(format!("keep publishers stopped until the end: {why}").into());
+        }
+        warnings
+    }
+
+    fn record(&self, note: &journal::Restore, stage: RestoreStage) -> Action {
+        let restore = Operation::Restore(journal::Restore { stage, ..note.clone() });
+        record(&self.release.target, move |journal| journal.operation = Some(restore.clone()))
+    }
+
+    fn has_start_gate(&self) -> bool {
+        self.release.profile.chart == ChartRef::Builtin
+    }
+
+    fn hold_back(&self) -> Option<Step> {
+        let Release { target, names, .. } = self.release;
+        let gate = recovery::start_gate_config_map(&names.start_gate, target, &names.pods);
+        let step = Step::changes("close the start gate", "so that no empty broker accepts clients")
+            .run(kubectl::apply(
+                target,
+                &[Kind::ConfigMap.named(&names.start_gate)],
+                vec![StdinPart::Text(gate.to_string())],
+            ))
+            .done("start gate closed");
+        self.has_start_gate().then_some(step)
+    }
+
+    fn create_volumes(&self, spec: &StatefulSetSpec) -> Result<Step, Failure> {
+        let Release { target, names, .. } = self.release;
+        let step = Step::changes("create the volumes", "and remove the empty pods")
+            .wait(Condition::Started(names.pods.clone()));
+
+        Ok(shutdown::stop_new_brokers(self.release, spec, step)?
+            .run(kubectl::delete(target, &[Kind::ConfigMap.named(&names.start_gate)]))
+            .done("volumes created"))
+    }
+
+    fn fill_volumes(&self, note: &journal::Restore) -> Vec<Step> {
+        let Self { release, backup, .. } = *self;
+
+        let mut steps = vec![
+            Step::changes("start helper pods", "one for each volume")
+                .action(CreateHelperPods(release.clone()))
+                .done("helper pods created"),
+        ];
+        for ordinal in 0..release.names.pods.len() {
+            let mount = volumes::helper_mount(release, ordinal);
+            let is_running = Condition::Running(mount.pod.clone());
+            let unpack = Unpack { backup: Arc::clone(backup), ordinal, mount };
+            steps.push(unpack.step().wait(is_running).action(unpack));
+        }
+
+        steps.push(
+            Step::changes("delete the helper pods", "")
+                .run(helper_pod::delete(&release.target, &release.names.volume_readers))
+                .action(self.record(note, RestoreStage::Filled))
+                .done("helper pods deleted"),
+        );
+        steps
+    }
+
+    /// `running` is the number of replicas that an interrupted restore has reached.
+    fn start(&self, live: &Live, running: usize) -> Vec<Step> {
+        let Release { target, names, .. } = self.release;
+        let manifest = &self.backup.manifest;
+        let holds = Holds::new(manifest);
+
+        let mut steps = Vec::new();
+        let mut started = 0;
+        for size in manifest.start_sequence().filter(|size| *size >= running) {
+            let pods = names.pods[started..size].to_vec();
+            let list = pods.join(", ");
+            let detail =
+                if started == 0 { "with the newest data" } else { "once each queue has a leader" };
+            let step = Step::changes(format!("start {list}"), detail);
+            let mut step = start::start_first(live, step, size);
+
+            // An interrupted count has left the ports closed, so no pod would become ready.
+            if running == names.pods.len() {
+                step = holds.admit_clients(target).into_iter().fold(step, Step::try_run);
+            }
+
+            // The probes of some charts log in, and the next pod may wait for that.
+            if self.sets_password && started == 0 {
+                let change = Function::ChangePassword.with(json!({"username": manifest.username}));
+                let change = change.hiding("password", StdinPart::JsonSecret(SecretKind::Password));
+                step = step
+                    .wait(Condition::Booted(pods[..1].to_vec()))
+                    .repeat(change.op(target, &pods[0]));
+            }
+
+            step = step.wait(Condition::Booted(pods)).repeat(manifest.await_leaders(target, size));
+            steps.push(step.done(format!("{list} started")));
+            started = size;
+        }
+        steps.extend(holds.release_step(target));
+        steps
+    }
+
+    /// What remains afterwards is an ordinary installation.
+    fn finish(&self, note: &journal::Restore) -> Step {
+        let backup = self.backup.note();
+        Step::changes("finish the restore", "")
+            .record(&self.release.target, move |journal| journal.last_backup = Some(backup.clone()))
+            .action(self.record(note, RestoreStage::Counted))
+            .done("restore finished")
+    }
+}
+
+/// Helper pods copy fields of the StatefulSet, which an operator creates only during the plan.
+#[derive(Debug)]
+struct CreateHelperPods(Release);
+
+impl CreateHelperPods {
+    fn apply(&self, manifest: Vec<StdinPart>) -> Op {
+        let Release { target, names, .. } = &self.0;
+        let pods: Vec<_> = names.volume_readers.iter().map(|pod| Kind::Pod.named(pod)).collect();
+        kubectl::apply(target, &pods, manifest)
+    }
+}
+
+impl Task for CreateHelperPods {
+    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.apply(Vec::new())]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let Self(release) = self;
+        let query = StateQuery { asks_helm: false, ..StateQuery::new(release, &[]) };
+        let state = &Live::observe(&run.context.tools, &query)?;
+        let set = &state.manifest().context("the StatefulSet is gone")?;
+
+        let volumes = Volumes { release, state, set };
+        let pods: Vec<_> = (0..release.names.pods.len())
+            .map(|ordinal| volumes.helper_pod(ordinal, true))
+            .collect();
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": pods});
+        let apply = self.apply(vec![StdinPart::Text(list.to_string())]);
+        run.require(apply.command()).map(drop)
+    }
+}

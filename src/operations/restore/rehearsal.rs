@@ -1,0 +1,105 @@
+//! Decides whether a restore is a rehearsal, and refuses one that could still reach production.
+
+use serde_json::Value;
+
+use crate::error::{ErrorKind, Failure};
+use crate::helm::manifest_diff::object_name;
+use crate::kube::objects;
+use crate::live::state::ClusterState;
+use crate::operations::backup::repository::Backup;
+use crate::profile::Release;
+use crate::system::units::named;
+use crate::system::yaml;
+use crate::text::mqctl;
+
+/// A new release outside the backup's namespace is a rehearsal. An existing one stays what it is:
+/// production must not lose its addresses because it gets the data of staging.
+///
+/// # Errors
+/// The namespace has only the leftovers of a release, so the user could mean either.
+pub(super) fn adapt(
+    release: &Release,
+    state: &ClusterState,
+    backup: &Backup,
+) -> Result<Release, Failure> {
+    let origin = backup.manifest.rehearsal_of.as_ref().unwrap_or(&backup.entry.namespace);
+    let secret = &state.secret_annotations;
+    let is_known = state.stateful_set.is_some()
+        || state.journal.restore().is_some()
+        || secret.rehearsal_of.is_some();
+    if is_known || *origin == release.target.namespace {
+        return Ok(state.adapt(release));
+    }
+    if !secret.exists {
+        return Ok(release.as_rehearsal_of(origin));
+    }
+
+    let name = &release.profile.name;
+    let message = format!(
+        "the backup comes from namespace `{origin}`, and `{}` has the leftovers of a deleted \
+         release, so mqctl can't tell whether this is a rehearsal",
+        release.target.namespace
+    );
+    Err(Failure::before_changes(ErrorKind::Mismatch, message)
+        .hint(mqctl!["delete", name, "--purge"].comment("first, if it's a rehearsal"))
+        .hint(mqctl!["install", name].comment("first, if that release should get the data")))
+}
+
+/// `original` is the release as its profile describes it, and `rendered` is the output of
+/// `helm template` for the rehearsal.
+pub(super) fn require_isolated(
+    original: &Release,
+    backup: &Backup,
+    rendered: &str,
+    starts_links: bool,
+) -> Result<(), Failure> {
+    let links = &backup.manifest.newest().links;
+    if starts_links && !links.is_empty() {
+        let message = "a rehearsal starts no links, because they would take production's messages";
+        return Err(Failure::before_changes(ErrorKind::Usage, message).hint("remove --start-links"));
+    }
+
+    let mut leaks: Vec<String> = yaml::parse_documents(rendered)
+        .iter()
+        .filter(|object| claims_address(object))
+        .map(|object| format!("the address of {}", object_name(object)))
+        .collect();
+
+    // Other charts may enable a plugin in a Secret or in the image, where mqctl can't turn it off.
+    for link in links {
+        let plugin = format!("rabbitmq_{}", link.plugin);
+        let is_under_control =
+            original.profile.uses_embedded_chart() || original.names_plugin(&plugin);
+        if !is_under_control || rendered.contains(&plugin) {
+            leaks.push(format!("{} `{}`", link.plugin, link.name));
+        }
+    }
+    if leaks.is_empty() {
+        return Ok(());
+    }
+
+    let message = format!(
+        "a restore into another namespace is a rehearsal, but mqctl can't turn off {}",
+        named(&leaks)
+    );
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(
+        "in a copy of the profile, remove the addresses and list the plugins under `plugins`",
+    ))
+}
+
+/// Whether the object asks for a host name, an IP address or a node port that production may have.
+fn claims_address(object: &Value) -> bool {
+    let kind = objects::kind(object);
+    if kind == "Ingress" || kind.contains("Route") || kind == "VirtualService" {
+        return true;
+    }
+
+    let spec = &object["spec"];
+    let mut ports = spec["ports"].as_array().into_iter().flatten();
+    let annotations = object["metadata"]["annotations"].as_object();
+    kind == "Service"
+        && (spec["loadBalancerIP"].as_str().is_some_and(|ip| !ip.is_empty())
+            || spec["externalIPs"].get(0).is_some()
+            || ports.any(|port| port["nodePort"].as_u64().is_some_and(|number| number > 0))
+            || annotations.is_some_and(|all| all.keys().any(|it| it.starts_with("external-dns."))))
+}

@@ -1,0 +1,152 @@
+//! Proves that a pod with the new images and placement can start, while the old brokers still run.
+
+use anyhow::{Context as _, Result};
+use serde_json::{Value, json};
+
+use crate::chart::ResourceNames;
+use crate::engine::execution::Execution;
+use crate::engine::{Condition, Step, Task, wait};
+use crate::kube::helper_pod::{self, HelperPod};
+use crate::kube::kubectl;
+use crate::kube::objects::Kind;
+use crate::kube::op::Op;
+use crate::kube::target::Target;
+use crate::live::state::ClusterState;
+use crate::operations::backup::volumes::container;
+use crate::profile::Release;
+use crate::system::process::StdinPart;
+use crate::system::secret::SecretStore;
+use crate::system::units::parse_thousandths;
+
+/// The pod's time limit in seconds, which has to cover the pull of its images.
+const LIFETIME: u32 = 3600;
+
+/// `next` is the StatefulSet that the restore creates. Returns `None` if the old release has none,
+/// because then no running broker is at stake.
+pub(super) fn step(release: &Release, old: &ClusterState, next: &Value) -> Option<Step> {
+    let current = &old.stateful_set.as_ref()?.manifest;
+    let name = release.names.volume_readers[0].clone();
+
+    let mut pod = HelperPod {
+        name: &name,
+        release: release.name(),
+        claim: "",
+        machine: None,
+        volume: &release.names.volume,
+        broker: &release.names.container,
+        set: next,
+        image: "",
+        user: (!old.assigns_users).then_some(release.names.user),
+        script: format!("sleep {LIFETIME}"),
+        writes: false,
+        seconds: LIFETIME,
+    }
+    .manifest();
+
+    // A new volume might use up one that the restore needs. The chart's service account may not
+    // exist yet, if it gets another name.
+    let spec = &mut pod["spec"];
+    spec["volumes"] = json!([{"name": "data", "emptyDir": {}}]);
+    spec["serviceAccountName"] = pod_spec(current)["serviceAccountName"].clone();
+
+    copy_placement(spec, pod_spec(next));
+    add_other_images(spec, pod_spec(next));
+    let [before, after] = [current, next].map(|set| container(set, &release.names.container));
+    request_increase(&mut spec["containers"][0], before, after);
+
+    let step = Step::changes("start a trial pod", "with the profile's image and placement")
+        .action(TrialPod { name, manifest: pod })
+        .done("a pod with the profile's image and placement has started");
+    Some(step)
+}
+
+fn pod_spec(set: &Value) -> &Value {
+    &set["spec"]["template"]["spec"]
+}
+
+/// Rules about other pods are left out, because the old brokers would be in the way.
+fn copy_placement(trial: &mut Value, next: &Value) {
+    for key in ["nodeSelector", "runtimeClassName", "schedulerName"] {
+        trial[key] = next[key].clone();
+    }
+    trial["affinity"] = json!({"nodeAffinity": next["affinity"]["nodeAffinity"]});
+}
+
+/// An image without a shell makes its container fail, but only after it has been pulled.
+fn add_other_images(trial: &mut Value, next: &Value) {
+    let mut containers = vec![trial["containers"][0].clone()];
+
+    let lists = [&next["initContainers"], &next["containers"]];
+    for other in lists.into_iter().filter_map(Value::as_array).flatten() {
+        if containers.iter().any(|known| known["image"] == other["image"]) {
+            continue;
+        }
+
+        let mut container = containers[0].clone();
+        container["name"] = format!("image-{}", containers.len()).into();
+        container["image"] = other["image"].clone();
+        container["imagePullPolicy"] = other["imagePullPolicy"].clone();
+        containers.push(container);
+    }
+    trial["containers"] = containers.into();
+}
+
+/// The old brokers still hold their share of the nodes, so only the increase has to fit now.
+fn request_increase(trial: &mut Value, before: &Value, after: &Value) {
+    for resource in ["cpu", "memory"] {
+        let request = |container: &Value| {
+            let resources = &container["resources"];
+            let amount = resources["requests"].get(resource).or(resources["limits"].get(resource));
+            let text = amount.map(|it| it.as_str().map_or_else(|| it.to_string(), str::to_owned));
+            text.as_deref().and_then(parse_thousandths).unwrap_or(0)
+        };
+
+        let increase = request(after).saturating_sub(request(before));
+        if increase > request(trial) {
+            trial["resources"]["requests"][resource] = format!("{increase}m").into();
+            trial["resources"]["limits"][resource] = format!("{}m", request(after)).into();
+        }
+    }
+}
+
+#[derive(Debug)]
+struct TrialPod {
+    name: String,
+    manifest: Value,
+}
+
+impl TrialPod {
+    fn create(&self, target: &Target) -> Op {
+        let manifest = vec![StdinPart::Text(self.manifest.to_string())];
+        kubectl::apply(target, &[Kind::Pod.named(&self.name)], manifest)
+    }
+
+    fn delete(&self, target: &Target) -> Op {
+        helper_pod::delete(target, &[&self.name])
+    }
+}
+
+impl Task for TrialPod {
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.create(target), self.delete(target)]
+    }
+
+    fn run(&self, run: &mut Execution<'_>) -> Result<()> {
+        let target = &run.plan.target;
+        run.require(self.delete(target).command())?;
+
+        // The new brokers will get the old ones' share of the quota, so this proves nothing.
+        let reply = run.run(self.create(target).command())?;
+        if reply.stderr.contains("exceeded quota") {
+            run.done_message = Some("no trial pod: the quota has no room for one".to_owned());
+            return Ok(());
+        }
+        if !reply.success() {
+            return Err(kubectl::from_output("kubectl apply", &reply).into());
+        }
+
+        let outcome = wait::wait_for(run, &Condition::Running(self.name.clone()));
+        run.context.tools.run(self.delete(target).command(), &SecretStore::default()).ok();
+        outcome.context("the release was left as it is")
+    }
+}
