@@ -32,7 +32,7 @@ pub struct PlanArgs {
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
     let prepared = upgrade::prepare(&args.upgrade, None, context)?;
-    let plan = context.check_plan(&prepared.plan, &prepared.found.secrets)?;
+    let plan = context.check_plan(&prepared.plan, &prepared.credentials.secrets)?;
 
     if context.json() {
         output::print_json(&plan.to_json());

@@ -64,7 +64,7 @@ fn prepare(args: &ScaleArgs, context: &Context) -> Result<PreparedPlan> {
         && let Some(text) = profile_text
     {
         let line = format!("replicas: {}", args.brokers);
-        prepared.plan.steps.insert(0, edit::write_profile(&release.profile, line, text));
+        prepared.plan.begin_with([edit::write_profile(&release.profile, line, text)]);
     }
     Ok(prepared)
 }

@@ -22,6 +22,7 @@ use crate::kube::target::Target;
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
+use crate::text::Text;
 
 const UNKNOWN: &str = "may run Helm hooks: Helm could not list them, or the chart's objects";
 
@@ -120,11 +121,11 @@ pub(super) fn add_to(context: &Context, plan: &mut Plan, secrets: &SecretStore) 
             };
 
             let Some(mut review) = review else {
-                step.effects.push(UNKNOWN.to_owned());
+                step.effects.push(UNKNOWN.into());
                 continue;
             };
             review.of_objects.retain(|privilege| shown.insert(privilege.clone()));
-            step.effects.extend(review.of_deleted.iter().map(describe_deletion));
+            step.effects.extend(review.of_deleted.iter().map(describe_deletion).map(Text::from));
             step.hooks.extend(review.hooks);
             step.privileges.extend(review.of_hooks.into_iter().chain(review.of_objects));
         }

@@ -1,18 +1,14 @@
 //! Suspends Argo CD or Flux while they would undo the steps of a plan.
 
 use super::operator::effect_of;
-use super::{Action, Condition, Step, StepId};
+use super::{Action, Condition, Step};
 use crate::kube::gitops::{GitSync, SyncState};
 use crate::kube::op::Effect;
 use crate::kube::target::Target;
 use crate::text::Text;
 
-const ADDED_STEP: StepId = StepId("for Argo CD or Flux");
-
 /// Adds the steps. Returns a warning instead if mqctl cannot suspend the tool.
 pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) -> Option<Text> {
-    steps.retain(|step| !step.is(ADDED_STEP));
-
     let mut changes_set = false;
     let mut leaves_running = false;
     for action in steps.iter().flat_map(|step| &step.actions) {
@@ -28,7 +24,6 @@ pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) 
     match sync.state {
         SyncState::Active if changes_set => {
             let step = Step::changes(format!("suspend {sync}"), "it would undo the next steps")
-                .id(ADDED_STEP)
                 .effects(vec![format!("suspends {sync}, which would undo the changes")])
                 .run(sync.set_suspended(target, true))
                 .done(format!("{sync} suspended"));
@@ -45,7 +40,6 @@ pub(super) fn add_steps(sync: &GitSync, target: &Target, steps: &mut Vec<Step>) 
     // It stays suspended after a stop, until the start.
     if leaves_running {
         let step = Step::changes(format!("resume {sync}"), "it applies what Git has again")
-            .id(ADDED_STEP)
             .run(sync.set_suspended(target, false))
             .done(format!("{sync} resumed"));
 

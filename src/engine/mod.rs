@@ -63,7 +63,7 @@ pub struct Plan {
     pub warnings: Vec<Text>,
     /// Says that Argo CD or Flux may undo the steps.
     pub sync_warning: Option<Text>,
-    /// The programs that would undo the steps unless they are suspended.
+    /// The programs that would undo the steps, until the plan has the steps that suspend them.
     pub(crate) controllers: Controllers,
     /// Who has created the objects that the steps may overwrite or delete, as far as that is known.
     pub(crate) owners: Owners,
@@ -92,15 +92,14 @@ pub struct Plan {
 }
 
 /// The programs that keep a release in the state that they know, as they were before the plan.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Controllers {
     operator: Option<operator::OperatorState>,
     git_sync: Option<GitSync>,
 }
 
 impl Plan {
-    /// A plan with these steps, and those that suspend and resume the controllers of the release.
-    /// Each planner adds its own texts and warnings.
+    /// A plan with these steps. Each planner adds its own texts and warnings.
     pub(crate) fn new(
         command: &'static str,
         release: &Release,
@@ -114,7 +113,7 @@ impl Plan {
         };
         let running = state.pods.iter().filter(|pod| pod.is_running());
 
-        let mut plan = Self {
+        Self {
             command,
             target: target.clone(),
             names: names.clone(),
@@ -134,18 +133,23 @@ impl Plan {
             lease: Some(LeaseRequest::on(release, state)),
             operation: None,
             running_pods: running.map(|pod| (pod.name.clone(), pod.state.clone())).collect(),
-        };
-        plan.suspend_controllers();
-        plan
+        }
     }
 
-    /// Surrounds the steps with those for the operator, Argo CD and Flux, and replaces any that an
-    /// earlier call has added.
+    /// Puts these steps before the others. Only the creation of mqctl's Secret stays first, because
+    /// it also creates the namespace and the Lease.
+    pub(crate) fn begin_with(&mut self, steps: impl IntoIterator<Item = Step>) {
+        let position = usize::from(self.creates_secret_first());
+        self.steps.splice(position..position, steps);
+    }
+
+    /// Surrounds the steps with those for the operator, Argo CD and Flux.
     fn suspend_controllers(&mut self) {
-        if let Some(state) = &self.controllers.operator {
+        let Controllers { operator, git_sync } = take(&mut self.controllers);
+        if let Some(state) = &operator {
             self.steps = operator::add_steps(&self.target, state, take(&mut self.steps));
         }
-        if let Some(sync) = &self.controllers.git_sync {
+        if let Some(sync) = &git_sync {
             self.sync_warning = gitops::add_steps(sync, &self.target, &mut self.steps);
         }
     }
@@ -172,9 +176,12 @@ impl Plan {
         self.steps.iter().filter(|step| step.impact == impact).count()
     }
 
-    /// The operations by which the plan may change something.
+    /// The operations by which the plan may change something, including those that suspend and
+    /// resume controllers.
     pub(crate) fn ops(&self) -> impl Iterator<Item = Op> {
-        self.steps.iter().flat_map(|step| step.ops(&self.target, &self.names))
+        let mut complete = self.clone();
+        complete.suspend_controllers();
+        complete.steps.into_iter().flat_map(|step| step.ops(&self.target, &self.names))
     }
 
     /// The differences that the steps list.

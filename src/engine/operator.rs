@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use serde_json::Value;
 
 use super::execution::{Execution, timed_out};
-use super::{Action, Condition, Plan, Step, StepId, Task, wait};
+use super::{Action, Condition, Plan, Step, Task, wait};
 use crate::chart::ResourceNames;
 use crate::error::code::ErrorCode;
 use crate::helm::manifest_diff::object_name;
@@ -22,9 +22,6 @@ use crate::live::state::operator::show_pods;
 use crate::profile::Release;
 use crate::system::units::format_duration;
 use crate::text::{Style, Text};
-
-/// The steps that this module adds.
-const ADDED_STEP: StepId = StepId("for the operator");
 
 /// An operator that runs needs a second to apply a change. One that has just restarted first waits
 /// up to 15 seconds for its Lease.
@@ -76,7 +73,7 @@ pub(super) fn add_steps(target: &Target, before: &OperatorState, steps: Vec<Step
     // The RabbitmqCluster will own the claims that do not exist yet.
     plan.has_owned_claims |= before.lacks_claims;
 
-    for step in steps.into_iter().filter(|step| !step.is(ADDED_STEP)) {
+    for step in steps {
         plan.add(step);
     }
     if plan.is_paused && plan.must_resume {
@@ -103,11 +100,6 @@ struct OperatorSteps<'a> {
 
 impl OperatorSteps<'_> {
     fn add(&mut self, mut step: Step) {
-        // An earlier call may have added these.
-        let uninstalled = wait_until_uninstalled(self.target);
-        step.actions.retain(|action| !matches!(action, Action::WaitForOperator));
-        step.actions.retain(|action| !matches!(action, Action::Do(op) if *op == uninstalled));
-
         let deploys = deploys(&step);
         let mut boots = false;
         for action in std::mem::take(&mut step.actions) {
@@ -131,7 +123,7 @@ impl OperatorSteps<'_> {
                 }
                 Effect::Uninstalls { .. } => {
                     self.protect_volumes();
-                    step.actions.push(Action::Do(uninstalled.clone()));
+                    step.actions.push(Action::Do(wait_until_uninstalled(self.target)));
                     self.exists = false;
                     self.is_paused = false;
                     self.has_owned_claims = true;
@@ -158,7 +150,6 @@ impl OperatorSteps<'_> {
         }
 
         let step = Step::changes("pause the operator", "it would undo the next steps")
-            .id(ADDED_STEP)
             .run(operator::pause(self.target))
             .try_run(operator::wait_until_paused(self.target))
             .done("operator paused");
@@ -168,7 +159,6 @@ impl OperatorSteps<'_> {
 
     fn resume(&mut self) {
         let mut step = Step::changes("resume the operator", "it applies the RabbitmqCluster again")
-            .id(ADDED_STEP)
             .run(operator::resume(self.target))
             .done("operator resumed");
         if self.steps.last().is_some_and(deploys) {
@@ -182,7 +172,6 @@ impl OperatorSteps<'_> {
     fn protect_volumes(&mut self) {
         let why = "so that a deletion of the RabbitmqCluster keeps them";
         let step = Step::changes("protect the volumes", why)
-            .id(ADDED_STEP)
             .action(DisownClaims)
             .done("volumes protected");
         self.steps.push(step);

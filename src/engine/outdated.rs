@@ -11,7 +11,9 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::system::pattern::pattern;
+use crate::text::Text;
 use crate::ui::output;
+use crate::ui::page::Page;
 
 /// Brokers that boot change the state once each, so a command that resumes a rollout may need
 /// several attempts.
@@ -120,29 +122,26 @@ struct Effect {
     step: String,
     impact: Impact,
     /// `None` for the step itself.
-    line: Option<String>,
+    line: Option<Text>,
 }
 
 fn effects(plan: &Plan) -> BTreeSet<Effect> {
-    // The numbers of messages and clients change all the time. Which queues and users are affected
-    // must not.
-    let counts = pattern(r"[0-9][0-9,]* (message|consumer|connection|client)s?");
-
     let mut effects = BTreeSet::new();
     for step in &plan.steps {
         let mut add =
             |line| effects.insert(Effect { step: step.title.clone(), impact: step.impact, line });
         add(None);
 
-        let notes = step.notes.iter().map(ToString::to_string);
-        let diff = step.diff.as_ref().map(ToString::to_string).unwrap_or_default();
-        for line in notes.chain(diff.lines().map(str::to_owned)).chain(step.consent_lines()) {
-            add(Some(counts.replace_all(&line, "").into_owned()));
+        // The numbers of messages and clients change all the time. Which queues and users are
+        // affected must not.
+        let diff = step.diff.iter().flat_map(Page::texts);
+        for line in step.notes.iter().cloned().chain(diff).chain(step.consent_lines()) {
+            add(Some(line.without_volatile()));
         }
 
         for action in &step.actions {
             if let Action::Local(LocalChange::WriteFile { text, .. }) = action {
-                add(Some(text.clone()));
+                add(Some(text.into()));
             }
         }
     }

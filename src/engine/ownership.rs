@@ -75,7 +75,8 @@ fn skip_foreign_deletions(step: &mut Step, owners: &Owners) {
     }
 
     kept.dedup();
-    step.effects.extend(kept.iter().map(|name| format!("keeps {name}, which isn't mqctl's")));
+    step.effects
+        .extend(kept.iter().map(|name| format!("keeps {name}, which isn't mqctl's").into()));
     step.done = format!("{}, except for {}", step.done, kept.join(", "));
 }
 

@@ -95,7 +95,7 @@ impl Plan {
         ));
 
         // Without their steps, the same effect of several steps would read like a stutter.
-        let mut effects: Vec<String> = self.steps.iter().flat_map(Step::consent_lines).collect();
+        let mut effects: Vec<Text> = self.steps.iter().flat_map(Step::consent_lines).collect();
         effects.dedup();
         page.lines(effects);
         for diff in self.diffs() {

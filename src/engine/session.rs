@@ -101,7 +101,9 @@ impl Context {
 
         // The pod of a broker that has just stopped may lose its readiness right now.
         let outcome = outdated::plan_again_if_outdated(|| {
-            let plan = plan()?;
+            let mut plan = plan()?;
+            plan.suspend_controllers();
+
             let secrets = &mut SecretStore::default();
             let journals = Journals::new(self, &plan, None, secrets);
             let report = self.execute(&plan, secrets, journals)?;
@@ -161,7 +163,6 @@ impl Context {
     /// # Errors
     /// A guard refuses the plan.
     pub(crate) fn check_plan(&self, plan: &Plan, secrets: &SecretStore) -> Result<Plan> {
-        // The planner may have added steps since it created the plan.
         let mut plan = ownership::protect_others(self, plan)?;
         plan.suspend_controllers();
 

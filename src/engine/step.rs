@@ -34,7 +34,7 @@ pub struct Step {
     /// Lines that are printed below the step, such as the fields that change.
     pub notes: Vec<Text>,
     /// Effects on clients and permissions. Unlike the notes, pipelines and JSON show them too.
-    pub effects: Vec<String>,
+    pub effects: Vec<Text>,
     /// Risks that the plan prints right before the prompt.
     pub(crate) warnings: Vec<Text>,
     /// Checks that must pass before the plan is shown.
@@ -144,8 +144,8 @@ impl Step {
         self
     }
 
-    pub(crate) fn effects(mut self, effects: Vec<String>) -> Self {
-        self.effects = effects;
+    pub(crate) fn effects(mut self, effects: impl IntoIterator<Item = impl Into<Text>>) -> Self {
+        self.effects = effects.into_iter().map(Into::into).collect();
         self
     }
 
@@ -156,10 +156,10 @@ impl Step {
     }
 
     /// The lines that every form of the plan shows, because the consent must cover them.
-    pub(crate) fn consent_lines(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn consent_lines(&self) -> impl Iterator<Item = Text> {
         let hooks = self.hooks.iter().map(|hook| format!("runs Helm hook {hook}"));
         let privileges = self.privileges.iter().map(|privilege| format!("review: {privilege}"));
-        self.effects.iter().cloned().chain(hooks).chain(privileges)
+        self.effects.iter().cloned().chain(hooks.chain(privileges).map(Text::from))
     }
 
     /// The word for the impact. A read-only step that waits is shown as `waits`.

@@ -2,6 +2,7 @@
 //! steps of one. Each module imports only from those that follow it in this list, and a test checks
 //! that.
 //!
+//! - `migration`
 //! - `restore`
 //! - `reinstall`
 //! - `recovery`
@@ -23,6 +24,7 @@ pub mod deploy;
 pub mod expose;
 pub mod helm_release;
 pub mod lifecycle;
+pub mod migration;
 pub mod profile_file;
 pub mod recovery;
 pub mod reinstall;

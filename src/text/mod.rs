@@ -28,6 +28,8 @@ pub(crate) enum Span {
     Command(Command),
     /// Words beside a fix. A command among them is no step of that fix.
     Remark(Text),
+    /// A number that traffic changes all the time, such as `12 messages`.
+    Volatile(Text),
 }
 
 /// A step of a fix that a program can take.
@@ -70,12 +72,23 @@ impl Text {
         Self(vec![Span::Remark(words.into())])
     }
 
+    /// Marks a count of messages or clients. A plan stays valid while only these change.
+    pub(crate) fn volatile(count: impl Into<Self>) -> Self {
+        Self(vec![Span::Volatile(count.into())])
+    }
+
+    #[must_use]
+    pub(crate) fn without_volatile(mut self) -> Self {
+        self.0.retain(|span| !matches!(span, Span::Volatile(_)));
+        self
+    }
+
     /// Returns the commands and the changes of the profile, in their order.
     pub fn steps(&self) -> Vec<FixStep> {
         let step = |span: &Span| match span {
             Span::Command(command) => Some(FixStep::Command(command.clone())),
             Span::Setting(yaml) => profile_fields(yaml).map(FixStep::Profile),
-            Span::Words(_) | Span::Styled(..) | Span::Remark(_) => None,
+            Span::Words(_) | Span::Styled(..) | Span::Remark(_) | Span::Volatile(_) => None,
         };
         self.0.iter().filter_map(step).collect()
     }
@@ -127,7 +140,7 @@ impl Text {
         self.0.iter().any(|span| match span {
             Span::Command(command) => command.is_mqctl(),
             Span::Remark(remark) => remark.has_mqctl_command(),
-            Span::Words(_) | Span::Styled(..) | Span::Setting(_) => false,
+            Span::Words(_) | Span::Styled(..) | Span::Setting(_) | Span::Volatile(_) => false,
         })
     }
 
@@ -181,7 +194,7 @@ impl fmt::Display for Text {
                     formatter.write_str(words)?;
                 }
                 Span::Command(command) => write!(formatter, "{command}")?,
-                Span::Remark(remark) => write!(formatter, "{remark}")?,
+                Span::Remark(text) | Span::Volatile(text) => write!(formatter, "{text}")?,
             }
         }
         Ok(())

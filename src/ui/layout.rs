@@ -59,7 +59,7 @@ impl Layout {
                 }
                 Span::Setting(yaml) => glue(&one_line(yaml)),
                 Span::Command(command) => glue(&one_line(&command.to_string())),
-                Span::Remark(remark) => self.paint(remark),
+                Span::Remark(text) | Span::Volatile(text) => self.paint(text),
             };
         }
         painted

@@ -122,6 +122,20 @@ impl Page {
         }
     }
 
+    /// Every line and every row, without the layout.
+    pub(crate) fn texts(&self) -> Vec<Text> {
+        let mut texts = Vec::new();
+        for block in &self.blocks {
+            match block {
+                Block::Line { head, body } => texts.push(text![head, body]),
+                Block::Table(table) => {
+                    texts.extend(table.rows.iter().map(|row| Text::join(row, " ")))
+                }
+            }
+        }
+        texts
+    }
+
     pub fn append(&mut self, other: impl Into<Self>) {
         self.blocks.extend(other.into().blocks);
     }

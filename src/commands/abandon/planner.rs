@@ -44,9 +44,7 @@ pub(super) fn replace_journal(live: &Live, problem: &Problem) -> Plan {
     let mut steps = Vec::from_iter(remove_lock(live));
     steps.push(
         Step::destroys("replace the journal", format!("it {problem}"))
-            .effects(vec![
-                "the history is lost, and an interrupted operation can no longer be resumed".into(),
-            ])
+            .effects(["the history is lost, and an interrupted operation can no longer be resumed"])
             .done("journal replaced"),
     );
 

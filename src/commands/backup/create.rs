@@ -9,7 +9,9 @@ use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
 use crate::live::refusals::require_running_set;
 use crate::live::{credentials, discovery};
-use crate::operations::backup::create::{abandon, health, observe, plan, start_again};
+use crate::operations::backup::create::{
+    BackupRequest, abandon, health, observe, plan, start_again,
+};
 use crate::system::secret::SecretStore;
 use crate::text::{mqctl, text};
 use crate::ui::output;
@@ -68,7 +70,9 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     require_running_set(live.release(), &live)?;
     let health = health::require_healthy(context, &mut live, &secrets)?;
 
-    let plan = plan(args, context, &live, &health, repository, &secrets)?;
+    let request =
+        BackupRequest { is_cold: args.cold, keep: args.keep, repository_flag: args.place.flag() };
+    let plan = plan(&request, context, &live, &health, repository, &secrets)?;
     let exit_code = context.run_plan(&plan, &mut secrets)?;
     if exit_code != ExitCode::Success {
         let has_started = context.clean_up(|| abandon(context, &release));

@@ -21,7 +21,7 @@ use crate::rabbitmq::traffic::{ClientId, Flow, Part, QueueSelection, Traffic, Tr
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
 use crate::text::printable::one_line;
-use crate::text::{Command, mqctl, text};
+use crate::text::{Command, Text, mqctl, text};
 
 /// The plan lists this many applications, and as many queues for each effect.
 const MOST_LINES: usize = 10;
@@ -142,8 +142,7 @@ fn plan(
     let connections = traffic.sum(clients, |client| client.connections);
 
     let cut_off = applications.describe(clients.iter().copied());
-    let mut effects =
-        shortened(cut_off.iter().map(|client| format!("cuts off {client}")).collect());
+    let mut effects = shortened(cut_off.iter().map(|client| text!["cuts off ", client]).collect());
     effects.extend(effects_on_messages(traffic, clients));
 
     let mut step = Step::destroys("close connections", count(connections, "connection"))
@@ -167,7 +166,7 @@ fn plan(
     }
 }
 
-fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> Vec<String> {
+fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> Vec<Text> {
     let is_closed =
         |client: &Option<ClientId>| client.as_ref().is_some_and(|id| clients.contains(&id));
 
@@ -181,12 +180,13 @@ fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> Vec<String> 
             consumers > 0 && queue.counts.is_none_or(|counts| counts.consumers <= consumers);
 
         if is_closed(&queue.owner) || (queue.auto_delete && loses_all_consumers) {
-            let messages = count(queue.messages(), "message");
-            losses.push(format!("deletes the temporary queue {name} with {messages}"));
+            let messages = Text::volatile(count(queue.messages(), "message"));
+            losses.push(text![format!("deletes the temporary queue {name} with "), messages]);
         } else if held > 0 || consumers > 0 {
-            let mut line = format!("gives {} back to {name}", count(held, "message"));
+            let messages = Text::volatile(count(held, "message"));
+            let mut line = text!["gives ", messages, format!(" back to {name}")];
             if queue.kind == "quorum" {
-                line += "; that counts against its delivery limit";
+                line.push("; that counts against its delivery limit");
             }
             redeliveries.push(line);
         }
@@ -194,16 +194,16 @@ fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> Vec<String> 
 
     let uncommitted = traffic.sum(clients, |client| client.uncommitted);
     if uncommitted > 0 {
-        losses
-            .insert(0, format!("discards {} in open transactions", count(uncommitted, "message")));
+        let messages = Text::volatile(count(uncommitted, "message"));
+        losses.insert(0, text!["discards ", messages, " in open transactions"]);
     }
     [shortened(losses), shortened(redeliveries)].concat()
 }
 
-fn shortened(mut lines: Vec<String>) -> Vec<String> {
+fn shortened(mut lines: Vec<Text>) -> Vec<Text> {
     if lines.len() > MOST_LINES {
         let others = lines.drain(MOST_LINES..).count();
-        lines.push(format!("and the same for {others} more"));
+        lines.push(format!("and the same for {others} more").into());
     }
     lines
 }

@@ -21,7 +21,8 @@ use crate::live::observe::{StateQuery, require_permissions};
 use crate::live::refusals::require_ready_pod;
 use crate::live::state::{ClusterState, Unfinished};
 use crate::live::{Live, discovery};
-use crate::operations::definitions::import::{self, RestoreInput};
+use crate::operations::definitions::import::{self, ImportInput};
+use crate::operations::definitions::prune::Pruning;
 use crate::operations::definitions::{backup, compare, profile_file, tasks};
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::{Profile, Release};
@@ -272,10 +273,10 @@ fn prepare_import(
     let diff = compare::compare(context, target, &pod, &checked.content, &exported)?;
 
     let pruning = match on_surplus {
-        OnSurplus::Ignore => None,
+        OnSurplus::Ignore => Pruning::default(),
         OnSurplus::Report => {
             report_surplus(&checked.content, &exported, profile);
-            None
+            Pruning::default()
         }
         OnSurplus::Delete => {
             let surplus = checked.content.surplus(&exported, profile);
@@ -289,11 +290,8 @@ fn prepare_import(
     let outcome =
         if diff.conflicts().is_empty() { ExitCode::Success } else { ExitCode::PartialFailure };
     let backup = backup::file(context, target)?;
-    let input = RestoreInput { release, state: &state, pod: &pod, backup };
-    let mut plan = Plan { timeout, ..import::restore(&input, checked, diff)? };
-    if let Some(pruning) = pruning {
-        pruning.add_to(&mut plan);
-    }
+    let input = ImportInput { release, state: &state, pod: &pod, backup };
+    let plan = Plan { timeout, ..import::plan(&input, checked, diff, pruning)? };
     Ok((plan, outcome))
 }
 

@@ -3,12 +3,12 @@
 use anyhow::Result;
 use clap::Args;
 
-use crate::commands::migrate;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::definitions::export_first;
 use crate::operations::lifecycle::delete::{plan, suspension_notice};
+use crate::operations::migration;
 use crate::system::secret::SecretStore;
 use crate::text::mqctl;
 use remains::Remains;
@@ -58,10 +58,10 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     let (mut plan, state) = plan(context, &release, args.purge, args.repair_record)?;
     if args.purge {
         let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
-        plan.steps.splice(0..0, bindings.delete_all()?);
+        plan.begin_with(bindings.delete_all()?);
     }
-    let migration_step = migrate::first_step_of_delete(context, &release, &state, args.purge)?;
-    plan.steps.splice(0..0, migration_step);
+    let migration_step = migration::first_step_of_delete(context, &release, &state, args.purge)?;
+    plan.begin_with(migration_step);
     plan.warnings.extend(suspension_notice(&state));
 
     if args.purge {
@@ -78,10 +78,11 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     // Save the definitions if they are about to be lost.
     if args.purge && state.has_existing_data() {
         let hint = mqctl!["delete", release.profile.name].comment("then --purge needs no export");
-        export_first::unless_down(context, &mut plan, &state, hint)?;
+        export_first::unless_down(context, state.release(), &state, hint)?.begin(&mut plan);
     } else if state.stateful_set.is_some() && state.claims.is_empty() {
         // Without volumes, the data is in the pods.
-        export_first::if_possible(context, &mut plan, &state.ready().collect::<Vec<_>>())?;
+        let ready: Vec<&str> = state.ready().collect();
+        export_first::if_possible(context, &release.target, &ready)?.begin(&mut plan);
     }
 
     context.run_plan(&plan, &mut SecretStore::default())

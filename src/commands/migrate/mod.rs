@@ -19,6 +19,9 @@ use crate::operations::deploy::release_change::{Operation, OptIns};
 use crate::operations::deploy::{prepare, prerequisites};
 use crate::operations::expose::open_users;
 use crate::operations::lifecycle::{self, delete, stop};
+use crate::operations::migration::planner::{self, MigrationInput, RetirementCheck};
+use crate::operations::migration::transfer::{TransferCheck, TransferStage};
+use crate::operations::migration::{endpoint, fetch_inventory, is_half_stopped, ready_endpoint};
 use crate::operations::profile_file::create::read_files;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
@@ -26,18 +29,12 @@ use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 use new_release::NewRelease;
-use old_release::{OldRelease, endpoint, fetch_inventory, is_half_stopped, ready_endpoint};
-use planner::{MigrationInput, RetirementCheck};
-use transfer::{TransferCheck, TransferStage};
-
-pub(crate) use old_release::first_step_of_delete;
+use old_release::OldRelease;
 
 mod in_place;
 mod new_release;
-mod old_release;
-pub mod planner;
+pub(crate) mod old_release;
 mod queues;
-pub mod transfer;
 pub mod translate;
 mod without_profile;
 
@@ -224,7 +221,7 @@ fn side_by_side(
             format!("all users move; to keep managing them, copy `users` to {path} afterwards");
         plan.warnings.push(warning.into());
     }
-    context.run_plan(&plan, &mut installation.found.secrets)
+    context.run_plan(&plan, &mut installation.credentials.secrets)
 }
 
 /// Ends the old release after its messages have moved. Its volumes stay.
@@ -252,7 +249,7 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
 
     let ready: Vec<&str> = state.ready().collect();
     if !ready.is_empty() {
-        export_first::if_possible(context, &mut plan, &ready)?;
+        export_first::if_possible(context, &release.target, &ready)?.begin(&mut plan);
     }
     context.run_plan(&plan, &mut SecretStore::default())
 }

@@ -2,8 +2,6 @@
 
 use anyhow::Result;
 
-use super::planner;
-use super::transfer::ClusterEndpoint;
 use super::without_profile::{self, LiveSettings};
 use crate::chart::ChartRef;
 use crate::context::Context;
@@ -19,8 +17,10 @@ use crate::live::observe::{StateQuery, require_permissions};
 use crate::live::refusals::require_brokers;
 use crate::live::state::ClusterState;
 use crate::operations::definitions::backup;
-use crate::profile::{Profile, Release, listeners};
-use crate::rabbitmq::inventory::{self, ClusterInventory};
+use crate::operations::migration::transfer::ClusterEndpoint;
+use crate::operations::migration::{fetch_inventory, ready_endpoint};
+use crate::profile::{Profile, Release};
+use crate::rabbitmq::inventory::ClusterInventory;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::units::count;
 use crate::text::{mqctl, text};
@@ -125,135 +125,4 @@ impl<'a> OldRelease<'a> {
             claim,
         }
     }
-}
-
-/// Returns the endpoint of the old cluster, which mqctl reaches through a ready pod.
-pub(super) fn ready_endpoint(release: &Release, state: &ClusterState) -> Result<ClusterEndpoint> {
-    require_brokers(&release.profile, state)?;
-    let Some(pod) = state.ready().next() else {
-        let message =
-            format!("no broker of `{}` is ready, so its messages cannot be moved", release.name());
-        let hint = mqctl!["doctor", release.profile.name];
-        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
-    };
-
-    let mut endpoint = endpoint(release, pod);
-    if release.profile.discovered.is_some()
-        && let Some(port) = amqp_port(state, &release.target.container)
-    {
-        let service = release.names.client_service();
-        endpoint.host = format!("{service}.{}.svc:{port}", release.target.namespace);
-    }
-    Ok(endpoint)
-}
-
-/// Returns the port of the Service for AMQP without TLS.
-fn amqp_port(state: &ClusterState, container: &str) -> Option<u16> {
-    let broker = state.pod_spec()?.container(container)?;
-    let ports = state.client_ports();
-    let by_number = ports.iter().find(|port| broker.resolve_port(&port.target()) == "5672");
-    Some(by_number.or(ports.iter().find(|port| port.name == "amqp"))?.port)
-}
-
-/// Returns the endpoint of a cluster, which mqctl reaches through this pod.
-pub(super) fn endpoint(release: &Release, pod: &str) -> ClusterEndpoint {
-    let Release { profile, target, names } = release;
-    let (_, port) = listeners::Listeners::from_profile(profile).amqp();
-    ClusterEndpoint {
-        name: profile.name.clone(),
-        target: target.clone(),
-        pod: pod.to_owned(),
-        user: profile.credentials.username.clone(),
-        host: format!("{}.{}.svc:{port}", names.client_service(), target.namespace),
-    }
-}
-
-/// Returns the inventory of the cluster. Fails unless every queue and every broker has answered.
-pub(super) fn fetch_inventory(
-    context: &Context,
-    endpoint: &ClusterEndpoint,
-) -> Result<ClusterInventory> {
-    let command = inventory::query(&endpoint.target, &endpoint.pod);
-    let inventory = inventory::read(&context.tools.run(&command, &SecretStore::default())?);
-    context.stop_if_interrupted()?;
-
-    let inventory = endpoint.require_complete(inventory);
-    Ok(inventory.map_err(|failure| Failure { unchanged: true, ..failure })?)
-}
-
-/// Returns whether an interrupted deletion has already stopped brokers. The messages were counted
-/// before that, and stopped brokers cannot be asked.
-pub(super) fn is_half_stopped(profile: &Profile, state: &ClusterState) -> bool {
-    let retired = state.migration().is_some_and(|mark| mark.retired);
-    retired && state.stateful_set.as_ref().is_some_and(|set| set.replicas < profile.replicas)
-}
-
-/// Returns the first step for the deletion of a release that is being migrated. Returns `None` if
-/// no migration is in progress, or if an earlier deletion has already stopped brokers.
-///
-/// # Errors
-/// Messages or shovels are left, or cannot be counted, and the user has not confirmed the deletion:
-/// exit 78, nothing changed. With `--purge`, a confirmation does not help.
-pub(crate) fn first_step_of_delete(
-    context: &Context,
-    release: &Release,
-    state: &ClusterState,
-    purge: bool,
-) -> Result<Option<Step>> {
-    let Release { profile, target, .. } = release;
-    let Some(mark) = state.migration() else { return Ok(None) };
-    if is_half_stopped(profile, state) {
-        return Ok(None);
-    }
-
-    let inventory =
-        ready_endpoint(release, state).and_then(|endpoint| fetch_inventory(context, &endpoint));
-
-    let is_confirmed =
-        !purge && context.globals.confirm.as_deref() == Some(target.release.as_str());
-    if !is_confirmed {
-        context.stop_if_interrupted()?;
-        require_moved(profile, &mark.to, inventory)?;
-    }
-    Ok(Some(planner::mark_retired(&profile.name, target, &mark.to)))
-}
-
-/// Refuses the deletion if the release still has messages or shovels. The remaining messages may be
-/// the only copies, so the suggested commands keep the volumes.
-fn require_moved(profile: &Profile, to: &str, inventory: Result<ClusterInventory>) -> Result<()> {
-    let Profile { name, release, .. } = profile;
-    let refusal = |problem: String| {
-        let message = format!("`{name}` is being migrated to `{to}`, and {problem}");
-        Failure::before_changes(ErrorKind::Mismatch, message).code(ErrorCode::Migration)
-    };
-
-    let inventory = match inventory {
-        Ok(inventory) => inventory,
-        Err(error) => {
-            let why = match failure_of(&error) {
-                Some(failure) => failure.message.clone(),
-                None => error.to_string(),
-            };
-            let delete = mqctl!["delete", name, "--confirm", release];
-            return Err(refusal(format!("its remaining messages cannot be counted: {why}"))
-                .hint(mqctl!["doctor", name])
-                .hint(delete.comment("delete anyway; its messages stay on the volumes"))
-                .into());
-        }
-    };
-
-    let problem = if inventory.messages() > 0 {
-        format!("still has {}", count(inventory.messages(), "message"))
-    } else if inventory.has_migration_user {
-        "its shovels still exist".to_owned()
-    } else {
-        return Ok(());
-    };
-
-    // The spaces align the comments.
-    let migrate = text![mqctl!["migrate", name], "         "];
-    Err(refusal(problem)
-        .hint(migrate.comment("move the remaining messages and delete the shovels"))
-        .hint(mqctl!["migrate", name, "--retire"].comment(format!("then uninstall {name}")))
-        .into())
 }

@@ -3,13 +3,13 @@
 use anyhow::Result;
 use serde_json::{Map, Value};
 
-use super::planner::QueueChange;
 use super::{MigrateArgs, OldRelease};
 use crate::chart::families::table::BUILTIN_SHORTCUTS;
 use crate::chart::{self, ChartRef};
 use crate::context::Context;
 use crate::definitions::queue_types::{self, QueueTypes, RELAXED_CHECKS};
 use crate::error::{ErrorKind, Failure};
+use crate::operations::migration::planner::QueueChange;
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::{Image, Profile};
 use crate::rabbitmq::inventory::ClusterInventory;

@@ -8,6 +8,7 @@ use clap::Args;
 
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
+use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
 use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, broker_check};
@@ -16,7 +17,6 @@ use crate::live::preview::quota;
 use crate::operations::backup::offer;
 use crate::operations::definitions::backup_folder::BackupFolder;
 use crate::operations::definitions::export_first::Exporter;
-use crate::operations::deploy::prepare::PreparedPlan;
 use crate::operations::reinstall::rebuild::{self, RebuildInput};
 use crate::operations::reinstall::{fetch_release, finish, plan_installation};
 use crate::profile::Release;
@@ -68,18 +68,18 @@ pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
         return finish(context, &release);
     }
 
-    let credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
-    let mut prepared = prepare(args, context, &release, state, credentials)?;
-    context.run_plan(&prepared.plan, &mut prepared.found.secrets)
+    let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
+    let plan = plan(args, context, &release, state, &credentials)?;
+    context.run_plan(&plan, &mut credentials.secrets)
 }
 
-pub(crate) fn prepare(
+pub(crate) fn plan(
     args: &RebuildArgs,
     context: &Context,
     release: &Release,
     mut state: Live,
-    credentials: ResolvedCredentials,
-) -> Result<PreparedPlan> {
+    credentials: &ResolvedCredentials,
+) -> Result<Plan> {
     let interrupted = state.journal.rebuild().cloned();
     let is_replaced = interrupted.as_ref().is_some_and(|note| rebuild::is_replaced(&state, note));
 
@@ -96,7 +96,7 @@ pub(crate) fn prepare(
         SourceInput { release, state: &state, folder: &folder, exporter: exporter.as_ref() }
             .select(args)?;
     let inventory = match &exporter {
-        Some(exporter) => ask_broker(context, release, &exporter.pod, &credentials)?,
+        Some(exporter) => ask_broker(context, release, &exporter.pod, credentials)?,
         None => None,
     };
 
@@ -119,15 +119,15 @@ pub(crate) fn prepare(
 
     // The installation is planned for the cluster as the deletion leaves it.
     let old = (!is_replaced).then(|| state.take_release(&note, &release.profile.image.tag));
-    let mut prepared = plan_installation(context, release, state, credentials, old.is_some())?;
+    let mut install = plan_installation(context, release, state, credentials, old.is_some())?;
 
-    prepared.plan.warnings.extend(offer);
-    prepared.plan.warnings.extend(source.warning.map(Text::from));
+    install.outline.warnings.extend(offer);
+    install.outline.warnings.extend(source.warning.map(Text::from));
     if let (Some(exporter), Some(inventory)) = (&exporter, &inventory) {
-        prepared.plan.warnings.extend(exporter.unexported_queues(inventory).map(Text::from));
+        install.outline.warnings.extend(exporter.unexported_queues(inventory).map(Text::from));
     }
 
-    prepared.plan = rebuild::rebuild(RebuildInput {
+    Ok(rebuild::rebuild(RebuildInput {
         release,
         old: old.as_ref(),
         inventory: inventory.as_ref(),
@@ -135,9 +135,8 @@ pub(crate) fn prepare(
         import: source.import,
         overridden: source.overridden,
         note: &note,
-        install: prepared.plan,
-    });
-    Ok(prepared)
+        install,
+    }))
 }
 
 /// Counts the messages. Checks the password too: the new brokers get mqctl's, so clients with

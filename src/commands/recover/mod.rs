@@ -297,7 +297,7 @@ fn run_recovery(
     if plan.impact() == Impact::Destructive {
         let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
         let pods: Vec<&str> = serving.map(|node| node.pod.as_str()).collect();
-        export_first::if_possible(context, &mut plan, &pods)?;
+        export_first::if_possible(context, &outage.release.target, &pods)?.begin(&mut plan);
         plan.warnings.extend(offer::restore_instead(&outage.release, &outage.state));
     }
 

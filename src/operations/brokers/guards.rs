@@ -128,10 +128,10 @@ impl fmt::Display for DataLocation {
 pub(super) fn announce_lost_data(live: &Live, mut step: Step) -> Step {
     let Some(DataInPods { reason, .. }) = DataInPods::find(live) else { return step };
 
-    let effect = format!(
+    let effect = Text::from(format!(
         "`{}` {reason}, so each pod that is deleted loses its messages, queues and users",
         live.target().release
-    );
+    ));
     if !step.effects.contains(&effect) {
         step.effects.push(effect);
     }

@@ -63,7 +63,7 @@ fn write_secret(
 
     let title = format!("Secret {}", names.user_passwords);
     let step = Step::changes(&title, "outside the release")
-        .effects(effects.collect())
+        .effects(effects)
         .run(write)
         .done(format!("{title} written"));
     Some(step)

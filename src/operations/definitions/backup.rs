@@ -10,7 +10,7 @@ use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::definitions::DefinitionsDocument;
 use crate::engine::execution::Execution;
-use crate::engine::{Step, StepId, Task};
+use crate::engine::{Step, Task};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -18,8 +18,6 @@ use crate::rabbitmq;
 use crate::system::atomic_file::{self, Readers};
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
-
-pub(crate) const STEP: StepId = StepId("save the definitions");
 
 /// Returns the path of a new backup of this release.
 pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
@@ -101,7 +99,6 @@ pub(crate) fn backup_step(target: &Target, pod: &str, file: PathBuf) -> Step {
     let detail = format!("to {}; messages are not included", file.display());
 
     Step::reads("save the definitions", detail)
-        .id(STEP)
         .done(format!("definitions saved to {}", file.display()))
         .action(SaveDefinitions::new(target, pod, file))
 }

@@ -35,7 +35,7 @@ fn fetch_connections(context: &Context, target: &Target, pod: &str) -> Result<Co
     Ok(Connections::parse(&reply))
 }
 
-/// Asks the broker which of the entries are in use. Returns `None` if there is nothing to delete.
+/// Asks the broker which of the entries are in use.
 pub(crate) fn fetch_pruning(
     context: &Context,
     target: &Target,
@@ -43,9 +43,9 @@ pub(crate) fn fetch_pruning(
     surplus: Vec<Identity>,
     file: &Definitions,
     exported: &DefinitionsDocument,
-) -> Result<Option<Pruning>> {
+) -> Result<Pruning> {
     if surplus.is_empty() {
-        return Ok(None);
+        return Ok(Pruning::default());
     }
 
     let mut cluster = ClusterQueues::default();
@@ -75,5 +75,5 @@ pub(crate) fn fetch_pruning(
         needed_policies,
         protected_vhosts: exported.protected_vhosts(),
     };
-    Ok(Some(Pruning::new(target, pod, surplus, backup)))
+    Ok(Pruning::new(target, pod, surplus, backup))
 }

@@ -7,10 +7,11 @@ use super::backup_folder::BackupFolder;
 use crate::context::Context;
 use crate::definitions::DefinitionsDocument;
 use crate::definitions::content::{self, KINDS};
-use crate::engine::Plan;
+use crate::engine::{Plan, Step};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
+use crate::profile::Release;
 use crate::rabbitmq;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::Queue;
@@ -19,39 +20,55 @@ use crate::system::secret::SecretStore;
 use crate::text::{Text, text};
 use crate::ui::output;
 
-/// Begins the plan with an export from one of these pods. If none of them answers, the plan warns
-/// of that instead. Returns whether the plan saves the definitions.
-pub(crate) fn if_possible(context: &Context, plan: &mut Plan, pods: &[&str]) -> Result<bool> {
-    if plan.steps.iter().any(|step| step.is(backup::STEP)) {
-        return Ok(true);
-    }
-
-    let folder = BackupFolder::of(context, &plan.target)?;
-    let Some(exporter) = Exporter::find(context, &plan.target, pods)? else {
-        let last_backup = folder.describe_last();
-        plan.warnings.push(text!["no broker can export the definitions first; ", last_backup]);
-        return Ok(false);
-    };
-    plan.steps.insert(0, backup::backup_step(&plan.target, &exporter.pod, folder.new_file()));
-    Ok(true)
+/// The outcome of looking for a broker that can export the definitions.
+pub(crate) enum Export {
+    Planned(Box<Step>),
+    /// No broker answers. The plan warns with this text instead.
+    Impossible(Text),
 }
 
-/// Begins the plan with an export, like `if_possible`.
+impl Export {
+    pub(crate) fn begin(self, plan: &mut Plan) {
+        match self {
+            Self::Planned(step) => plan.begin_with([*step]),
+            Self::Impossible(warning) => plan.warnings.push(warning),
+        }
+    }
+}
+
+/// Plans an export from one of these pods.
+pub(crate) fn if_possible(context: &Context, target: &Target, pods: &[&str]) -> Result<Export> {
+    let folder = BackupFolder::of(context, target)?;
+    let Some(exporter) = Exporter::find(context, target, pods)? else {
+        let last_backup = folder.describe_last();
+        return Ok(Export::Impossible(text![
+            "no broker can export the definitions first; ",
+            last_backup
+        ]));
+    };
+
+    let step = backup::backup_step(target, &exporter.pod, folder.new_file());
+    Ok(Export::Planned(Box::new(step)))
+}
+
+/// Plans an export from one of the ready pods.
 ///
 /// # Errors
 /// All brokers are ready, but none answers. Fewer brokers may lack a majority, as after an
 /// interrupted deletion.
 pub(crate) fn unless_down(
     context: &Context,
-    plan: &mut Plan,
+    release: &Release,
     state: &ClusterState,
     hint: impl Into<Text>,
-) -> Result<()> {
+) -> Result<Export> {
     let pods: Vec<&str> = state.ready().collect();
-    if if_possible(context, plan, &pods)? || pods.len() < plan.names.pods.len() {
-        return Ok(());
+    let export = if_possible(context, &release.target, &pods)?;
+
+    if matches!(export, Export::Impossible(_)) && pods.len() >= release.names.pods.len() {
+        return Err(no_export(&release.target, hint).into());
     }
-    Err(no_export(&plan.target, hint).into())
+    Ok(export)
 }
 
 /// Returns the error for brokers that are ready but do not export their definitions.

@@ -3,17 +3,17 @@
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
+use super::backup;
 use super::tasks::VerifyDeleted;
-use super::{backup, import};
 use crate::definitions::changes::Change;
 use crate::definitions::content::summarize;
-use crate::engine::{Impact, Loss, Plan, Step};
+use crate::engine::{Impact, Loss, Step};
 use crate::kube::target::Target;
 use crate::rabbitmq::connections::Connections;
 use crate::rabbitmq::definitions::{self, Identity};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueName};
 use crate::system::units::count;
-use crate::text::Text;
+use crate::text::{Style, Text, text};
 use crate::ui::page::Page;
 
 /// The definitions that only the brokers have, and the facts that decide whether mqctl may delete
@@ -30,11 +30,13 @@ pub(crate) struct Surplus {
 }
 
 /// The steps that `--prune` adds to a plan.
+#[derive(Default)]
 pub(crate) struct Pruning {
-    backup: Step,
+    /// Saves the definitions first. `None` if all entries must stay.
+    pub(crate) backup: Option<Step>,
     /// `None` if all entries must stay.
-    deletion: Option<Step>,
-    warnings: Vec<String>,
+    pub(crate) deletion: Option<Step>,
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Pruning {
@@ -42,21 +44,15 @@ impl Pruning {
         let mut warnings = keep_protected_vhosts(&mut surplus.entries, &surplus.protected_vhosts);
         warnings.extend(keep_used_vhosts(&mut surplus.entries, &surplus.cluster));
 
-        let deletion =
-            if surplus.entries.is_empty() { None } else { Some(deletion(target, pod, &surplus)) };
-        Self { backup: backup::backup_step(target, pod, backup), deletion, warnings }
-    }
-
-    /// Begins the plan with a backup, unless it has one, and ends it with the deletion.
-    pub(crate) fn add_to(&self, plan: &mut Plan) {
-        plan.warnings.extend(self.warnings.iter().map(Text::from));
-        let Some(deletion) = &self.deletion else { return };
-
-        if plan.steps.iter().all(|step| !step.is(backup::STEP)) {
-            plan.steps.insert(0, self.backup.clone());
+        if surplus.entries.is_empty() {
+            return Self { warnings, ..Self::default() };
         }
-        import::announce_deletion(plan);
-        plan.steps.push(deletion.clone());
+
+        Self {
+            backup: Some(backup::backup_step(target, pod, backup)),
+            deletion: Some(deletion(target, pod, &surplus)),
+            warnings,
+        }
     }
 }
 
@@ -108,15 +104,17 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
     let entries = &surplus.entries;
     let deleted_queues = surplus.queue_losses();
 
-    let mut lines = Vec::new();
+    let mut diff = Page::new();
     let mut in_use = Vec::new();
     for entry in entries {
-        let mut change = Change::removal(entry);
+        let change = Change::removal(entry);
+        let mut line = Style::Removed.text(change.to_string());
         if let Some(loss) = surplus.loss(entry, &deleted_queues) {
-            change.fields.push(loss);
+            let separator = if change.fields.is_empty() { ": " } else { ", " };
+            line.push(text![separator, loss]);
             in_use.push(entry);
         }
-        lines.push(change.to_string());
+        diff.line(line);
     }
 
     let summary = summarize(&|kind| entries.iter().filter(|entry| entry.kind == kind).count());
@@ -137,7 +135,7 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
         .run(definitions::delete(target, pod, entries, &in_use))
         .action(VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() })
         .done(format!("deleted {summary}"));
-    Step { diff: Some(Page::from_diff(&lines.join("\n"))), ..step }
+    Step { diff: Some(diff), ..step }
 }
 
 fn announced_loss(entry: &Identity) -> Option<Loss> {
@@ -151,7 +149,7 @@ fn announced_loss(entry: &Identity) -> Option<Loss> {
 }
 
 /// What is lost with each queue that is deleted, by virtual host and name.
-type QueueLosses<'a> = HashMap<&'a [String], Option<String>>;
+type QueueLosses<'a> = HashMap<&'a [String], Option<Text>>;
 
 impl Surplus {
     fn queue_losses(&self) -> QueueLosses<'_> {
@@ -167,9 +165,9 @@ impl Surplus {
 
     /// Returns what messages or clients can lose with the entry, or `None` if it is certainly
     /// unused.
-    fn loss(&self, entry: &Identity, deleted_queues: &QueueLosses<'_>) -> Option<String> {
+    fn loss(&self, entry: &Identity, deleted_queues: &QueueLosses<'_>) -> Option<Text> {
         if let Some(clients) = entry.clients() {
-            return self.connections.describe_use(&clients).map(str::to_owned);
+            return self.connections.describe_use(&clients).map(Text::from);
         }
 
         match (entry.kind, entry.names.as_slice()) {
@@ -182,12 +180,12 @@ impl Surplus {
                 let goes_with_queue =
                     destination_type == "queue" && deleted_queues.contains_key(&names[..]);
                 (!goes_with_queue)
-                    .then(|| "messages that only this binding routes are dropped".to_owned())
+                    .then(|| "messages that only this binding routes are dropped".into())
             }
             ("parameters", [_, component, _])
                 if component == "shovel" || component.starts_with("federation") =>
             {
-                Some("stops moving messages".to_owned())
+                Some("stops moving messages".into())
             }
             _ => {
                 let reasons: Vec<&str> = self
@@ -196,20 +194,25 @@ impl Surplus {
                     .filter(|(policy, _)| *policy == entry.description)
                     .map(|(_, reason)| reason.as_str())
                     .collect();
-                (!reasons.is_empty()).then(|| reasons.join("; "))
+                (!reasons.is_empty()).then(|| reasons.join("; ").into())
             }
         }
     }
 }
 
 /// Returns what is lost with a queue, or `None` if the queue is certainly empty and unused.
-fn queue_loss(queue: Option<&Queue>) -> Option<String> {
-    match queue.and_then(|queue| Some((queue.messages()?, queue.counts?.consumers))) {
-        None => Some("unknown number of messages".to_owned()),
-        Some((0, 0)) => None,
-        Some((messages, 0)) => Some(count(messages, "message")),
-        Some((messages, consumers)) => {
-            Some(format!("{}, {}", count(messages, "message"), count(consumers, "consumer")))
-        }
+fn queue_loss(queue: Option<&Queue>) -> Option<Text> {
+    let counts = queue.and_then(|queue| Some((queue.messages()?, queue.counts?.consumers)));
+    let Some((messages, consumers)) = counts else {
+        return Some("unknown number of messages".into());
+    };
+    if messages == 0 && consumers == 0 {
+        return None;
     }
+
+    let mut loss = Text::volatile(count(messages, "message"));
+    if consumers > 0 {
+        loss.push(text![", ", Text::volatile(count(consumers, "consumer"))]);
+    }
+    Some(loss)
 }

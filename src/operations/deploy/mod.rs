@@ -1,10 +1,12 @@
-//! `install`, `upgrade`, `plan` and `scale`. All four bring a release to the state of its profile.
+//! Brings a release to the state of its profile, for `install`, `upgrade`, `plan` and `scale`.
+//! `prepare` does the reading, and `planner` turns what it has read into steps.
 
 pub(crate) mod change_preview;
 pub(crate) mod network_policies;
 mod notes;
 pub(crate) mod object_changes;
 pub(crate) mod overview;
+pub mod phases;
 pub mod planner;
 pub(crate) mod preconditions;
 pub(crate) mod prepare;

@@ -1,18 +1,21 @@
-//! Plans an installation or an upgrade: checks, credentials, Secret, Helm, boot, login.
+//! Plans an installation or an upgrade. `install` shows the order of all its steps.
 
 use std::path::PathBuf;
 
 use anyhow::Result;
 use serde_json::Value;
 
+use super::phases::{DeployPlan, Phases};
 use super::release_change::ReleaseChange;
+use super::steps::scale::{self, ScaleInput};
 use super::steps::{
-    default_queue_type, distribution, protection, reconfigure, recreate_statefulset,
-    replaced_secrets, secret_values, store_credentials, upgrade, users,
+    default_queue_type, definitions, distribution, protection, read_back, reconfigure,
+    record_profile, recreate_statefulset, replaced_secrets, secret_values, store_credentials,
+    upgrade, users,
 };
 use super::{notes, object_changes, preconditions, rollout, upgrade_path};
 use crate::chart::ChartRef;
-use crate::diagnosis::drift;
+use crate::diagnosis::drift::{self, Difference};
 use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan, Step};
 use crate::error::Failure;
 use crate::helm::{self, HelmRelease, privileges};
@@ -21,7 +24,8 @@ use crate::live::references::rendered_set;
 use crate::live::state::BrokerSet;
 use crate::operations::brokers::login::{log_in, ready_line};
 use crate::operations::brokers::{roll, start};
-use crate::operations::credentials::store;
+use crate::operations::credentials::{certificate, store};
+use crate::operations::definitions::prune::Pruning;
 use crate::operations::expose;
 use crate::operations::helm_release::pending;
 use crate::operations::profile_file::about;
@@ -31,79 +35,132 @@ use crate::rabbitmq::BrokerStatus;
 use crate::system::units;
 use crate::text::{Style, Text, mqctl, text};
 
+/// The parts of a deploy that take further reads of the cluster, and so are planned beforehand.
+#[derive(Default)]
+pub struct Additions<'a> {
+    pub(super) scaling: Option<ScaleInput<'a>>,
+    pub(super) pruning: Pruning,
+    /// Issues a new certificate.
+    pub(super) certificate: Option<Step>,
+    /// Whether a broker refuses the login over TLS right now.
+    pub(super) fails_tls_login: bool,
+    /// Updates the Secrets of applications.
+    pub(super) bindings: Vec<Step>,
+    /// Updates the `CronJob` for backups.
+    pub(super) schedule: Vec<Step>,
+    pub(super) warnings: Vec<Text>,
+}
+
 /// Plans an installation or an upgrade. After an interruption, the next run plans what is left.
 ///
 /// # Errors
 /// A check fails: for example, the StorageClass does not exist, the release has another chart, or
 /// the external Service has another owner.
-pub fn install(change: &ReleaseChange<'_>) -> Result<Plan> {
+pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<DeployPlan> {
     let ReleaseChange { release, state, .. } = *change;
+    let Additions { scaling, pruning, certificate, fails_tls_login, bindings, schedule, warnings } =
+        additions;
     preconditions::check_all(change)?;
     if change.awaits_chart() {
-        return Ok(before_chart(change));
+        return Ok(before_chart(change, certificate, warnings));
     }
-
-    let expose_input = change.expose_input();
-    let external_service = match &expose_input {
-        Some(input) => expose::planner::apply(input),
-        None => None,
-    };
 
     // The Secrets and the Helm release.
-    let mut steps = change_release(change)?;
-    let runs_helm = !steps.is_empty() && !change.opt_ins.without_chart;
+    let mut phases = change_release(change)?;
+    let runs_helm = phases.helm.is_some();
     let outdated_pods = reconfigure::outdated_pods(change, runs_helm);
     if !distribution::needs_shutdown(change) {
-        steps.extend(start::withdraw_announcement(state));
+        phases.boot.extend(start::withdraw_announcement(state));
     }
-    let must_boot = !steps.is_empty() || !outdated_pods.is_empty() || !has_booted(change);
-    steps.extend(protection::record(release, state));
+    let must_boot = !phases.is_empty() || !outdated_pods.is_empty() || !has_booted(change);
+    phases.boot.extend(protection::record(release, state));
 
     // The Service is created before the wait, so that the load balancer gets its address while the
     // brokers boot.
-    steps.extend(external_service);
+    let expose_input = change.expose_input();
+    phases.boot.extend(expose_input.as_ref().and_then(expose::planner::apply));
     if must_boot {
         if change.has_pending_password() {
             let secret = store_credentials::secret_of(change, None);
-            steps.extend(store::apply_password(&secret, state));
+            phases.boot.extend(store::apply_password(&secret, state));
         }
-        steps.push(boot(change));
+        phases.boot.push(boot(change));
+        phases.log_in = Some(log_in(release));
     }
-    steps.extend(reconfigure::restart_pods(change, &outdated_pods)?);
+    phases.boot.extend(reconfigure::restart_pods(change, &outdated_pods)?);
 
-    // The content of the running brokers.
-    if let Some(import) = change.import {
-        steps.push(import.step(change));
-    }
-    if must_boot {
-        steps.push(log_in(release));
-    }
-    steps.extend(users::write(change)?);
-    steps.extend(users::delete(change));
+    // The content of the brokers. An application gets its password as soon as they accept it.
+    let prunes = pruning.deletion.is_some();
+    phases.import = change.import.map(|import| definitions::import_step(change, import, prunes));
+    phases.configure.extend(scale::add_members(change, scaling.as_ref()));
+    phases.configure.extend(users::write(change)?);
+    phases.configure.extend(bindings);
+    phases.configure.extend(users::delete(change));
 
     // What has to wait until all brokers run the new revision.
-    steps.extend(replaced_secrets::delete(change));
-    steps.extend(upgrade_path::later_steps(change));
-    steps.extend(upgrade::enable_feature_flags(change, !steps.is_empty()));
-    steps.extend(recreate_statefulset::enlarge_older_claims(change));
-    steps.extend(expose_input.as_ref().and_then(expose::planner::reach));
+    phases.configure.extend(replaced_secrets::delete(change));
+    phases.configure.extend(upgrade_path::later_steps(change));
+    phases.configure.extend(upgrade::enable_feature_flags(change, !phases.is_empty()));
+    phases.configure.extend(recreate_statefulset::enlarge_older_claims(change));
+    phases.configure.extend(expose_input.as_ref().and_then(expose::planner::reach));
+    phases.configure.extend(pruning.deletion);
+    phases.configure.extend(schedule);
 
-    Ok(Plan { notes: notes::notes(change, runs_helm), ..plan(change, steps) })
+    // What precedes all of that. The profile is recorded early, because after an interruption the
+    // next run may have nothing left to change.
+    let mut first = scaling.as_ref().map_or(Ok(Vec::new()), ScaleInput::remove_brokers)?;
+    if phases.impact() > Impact::ReadOnly || certificate.is_some() {
+        first.extend(record_profile::update(release, state));
+    }
+    first.extend(certificate);
+    phases.prepare = [first, phases.prepare].concat();
+
+    // One backup is enough. That of a scale-down wins, because the result names its file.
+    let scaling_backup = scaling.as_ref().and_then(ScaleInput::backup_step);
+    phases.backup = scaling_backup.or(phases.backup).or(pruning.backup);
+
+    // The final checks. A plan with nothing else to do gets one only if it would fail now, so that
+    // a second run doesn't hide the failure of the first.
+    if let Some(secret) = release.profile.tls_secret()
+        && (!phases.is_empty() || fails_tls_login)
+    {
+        let pods = release.names.pods.clone();
+        phases.configure.push(certificate::planner::log_in(&release.profile, secret, pods));
+    }
+    if !phases.is_empty() || change.drift.iter().any(Difference::fails_upgrade) {
+        phases.compare = Some(read_back::step(change));
+    }
+
+    let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, warnings) };
+    if let Some(scaling) = &scaling {
+        scaling.describe(&mut outline);
+    }
+    Ok(DeployPlan { outline, phases })
 }
 
 /// Plans what must exist before another tool deploys the chart.
-fn before_chart(change: &ReleaseChange<'_>) -> Plan {
+fn before_chart(
+    change: &ReleaseChange<'_>,
+    certificate: Option<Step>,
+    warnings: Vec<Text>,
+) -> DeployPlan {
+    let phases = Phases {
+        create_secret: store_credentials::create_secret(change),
+        prepare: certificate.into_iter().chain(store_credentials::store(change)).collect(),
+        ..Phases::default()
+    };
+
     let install = mqctl!["install", change.release.profile.name, "--without-chart"];
     let next = text!["deploy the chart, then: ", install];
-
-    Plan {
+    let outline = Plan {
         no_change_message: text!["the Secrets exist; ", &next],
         next_steps: vec![text!["the Secrets are stored; ", next]],
-        ..plan(change, store_credentials::store(change))
-    }
+        ..outline(change, warnings)
+    };
+    DeployPlan { outline, phases }
 }
 
-fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
+fn outline(change: &ReleaseChange<'_>, more_warnings: Vec<Text>) -> Plan {
     let ReleaseChange { release, state, .. } = *change;
     let brokers = units::count(release.profile.replicas, "broker");
     let revision = match state.release.get() {
@@ -114,11 +171,11 @@ fn plan(change: &ReleaseChange<'_>, steps: Vec<Step>) -> Plan {
     Plan {
         summary: about(change.final_profile()),
         changes: change.preview().map_or_else(Vec::new, |preview| preview.changes.objects.clone()),
-        warnings: warnings(change),
+        warnings: [warnings(change), more_warnings].concat(),
         no_change_message: format!("nothing to change ({revision}{brokers} ready)").into(),
         next_steps: how_to_connect(release),
         timeout: change.timeout,
-        ..Plan::new(change.operation.command_name(), release, state, steps)
+        ..Plan::new(change.operation.command_name(), release, state, Vec::new())
     }
 }
 
@@ -179,31 +236,36 @@ fn how_to_connect(release: &Release) -> Vec<Text> {
     lines
 }
 
-/// The steps that change the release. There are none if Helm has deployed exactly this already.
-fn change_release(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
+/// The phases up to Helm, and the steps that belong right behind it. They are empty if Helm has
+/// deployed exactly this already.
+fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
+    let create_secret = store_credentials::create_secret(change);
     if change.opt_ins.without_chart {
-        return Ok(store_credentials::store(change));
+        let prepare = store_credentials::store(change);
+        return Ok(Phases { create_secret, prepare, ..Phases::default() });
     }
     let values = change.values();
     if is_unchanged(change, &values) {
-        return Ok(Vec::new());
+        return Ok(Phases::default());
     }
 
-    let mut steps = Vec::new();
-    steps.extend(pending::clear(change.state, change.removes_brokers())?);
-    steps.extend(store_credentials::store(change));
-    steps.extend(upgrade::before_helm(change)?);
-    steps.extend(replaced_secrets::keep_until_rollout(change));
-    steps.extend(reconfigure::record_outdated_pods(change));
-    steps.extend(recreate_statefulset::before_helm(change));
+    let mut prepare = Vec::new();
+    prepare.extend(pending::clear(change.state, change.removes_brokers())?);
+    prepare.extend(store_credentials::store(change));
+    prepare.extend(upgrade::before_helm(change)?);
+    prepare.extend(replaced_secrets::keep_until_rollout(change));
+    prepare.extend(reconfigure::record_outdated_pods(change));
+    prepare.extend(recreate_statefulset::before_helm(change));
 
-    steps.push(recreate_statefulset::after_helm(change, run_helm(change, &values)?));
+    let helm = recreate_statefulset::after_helm(change, run_helm(change, &values)?);
 
     // As long as the Secret differs from the secrets file, the next run knows that Helm still needs
     // the new values.
-    steps.extend(store_secret_values(change));
-    steps.extend(recreate_stuck_pods(change));
-    Ok(steps)
+    let mut boot = Vec::from_iter(store_secret_values(change));
+    boot.extend(recreate_stuck_pods(change));
+
+    let backup = upgrade::back_up_before_restart(change);
+    Ok(Phases { create_secret, backup, prepare, helm: Some(helm), boot, ..Phases::default() })
 }
 
 fn store_secret_values(change: &ReleaseChange<'_>) -> Option<Step> {
@@ -222,7 +284,7 @@ pub(super) fn might_change(change: &ReleaseChange<'_>) -> bool {
 
 /// Whether nothing has to change: Helm has deployed this chart with these values, an upgrade would
 /// remove no drift, and mqctl's Secret has the credentials.
-fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
+pub(super) fn is_unchanged(change: &ReleaseChange<'_>, values: &Value) -> bool {
     change.state.release.get().is_some_and(HelmRelease::deployed)
         && change.state.stateful_set.is_some()
         && !change.changes_replicas()

@@ -7,12 +7,13 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::change_preview::ChangePreview;
+use super::phases::DeployPlan;
+use super::planner::{self, Additions};
 use super::release_change::{Operation, OptIns, ReleaseChange};
 use super::steps::definitions::PendingDefinitions;
-use super::steps::{read_back, record_profile, recreate_statefulset, scale, secret_values};
+use super::steps::{recreate_statefulset, secret_values};
 use super::{
-    network_policies, overview, planner, preconditions, prerequisites, references, scaling,
-    upgrade_path,
+    network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path,
 };
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
@@ -32,11 +33,11 @@ use crate::live::observe::permissions::{
 };
 use crate::live::observe::{StateQuery, require_can_change, require_permissions_for};
 use crate::live::preview::{chart_match, require_accepted};
-use crate::live::state::Existence;
+use crate::live::state::{BrokerSet, Existence};
 use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
-use crate::operations::definitions::export_first;
+use crate::operations::definitions::export_first::{self, Export};
 use crate::operations::expose::open_users;
 use crate::operations::helm_release::pending;
 use crate::profile::{Profile, Release};
@@ -44,7 +45,7 @@ use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::secret::{MIN_SECRET_LENGTH, SecretStore};
 use crate::system::timestamp::Timestamp;
 use crate::system::{git, sops};
-use crate::text::mqctl;
+use crate::text::{Text, mqctl};
 use crate::ui::output;
 
 /// Each prerequisite removes its own cause, and only a handful exist. If more come up, one of them
@@ -54,7 +55,7 @@ const MAX_PREREQUISITES: usize = 8;
 /// A plan, and the secrets that it needs.
 pub(crate) struct PreparedPlan {
     pub(crate) plan: Plan,
-    pub(crate) found: ResolvedCredentials,
+    pub(crate) credentials: ResolvedCredentials,
     /// The plan is a prerequisite. The actual change can be planned only after it.
     pub(crate) is_prerequisite: bool,
     /// The release whose volumes the plan moves. If that fails, a broker must be started again.
@@ -63,8 +64,15 @@ pub(crate) struct PreparedPlan {
 
 impl PreparedPlan {
     fn prerequisite(plan: Plan, credentials: ResolvedCredentials) -> Self {
-        Self { plan, found: credentials, is_prerequisite: true, moving: None }
+        Self { plan, credentials, is_prerequisite: true, moving: None }
     }
+}
+
+/// The result of planning a change.
+pub(crate) enum Planned {
+    /// This plan has to run before the change can be planned.
+    Prerequisite(Box<Plan>),
+    Change(Box<DeployPlan>),
 }
 
 /// Runs each prerequisite with its own confirmation, and then plans again. The actual change runs
@@ -80,7 +88,7 @@ pub(crate) fn run_with_prerequisites(
             return Err(stuck_on_prerequisite(&next.plan).into());
         }
 
-        let exit_code = context.run_secondary_plan(&next.plan, &mut next.found.secrets)?;
+        let exit_code = context.run_secondary_plan(&next.plan, &mut next.credentials.secrets)?;
         if exit_code != ExitCode::Success {
             if let Some(release) = &next.moving {
                 move_volumes::clean_up(context, release);
@@ -93,7 +101,7 @@ pub(crate) fn run_with_prerequisites(
     }
 
     let plan_again = || Ok(prepare()?.plan);
-    context.run_renewable_plan(&next.plan, &mut next.found.secrets, Some(&plan_again))
+    context.run_renewable_plan(&next.plan, &mut next.credentials.secrets, Some(&plan_again))
 }
 
 fn stuck_on_prerequisite(plan: &Plan) -> Failure {
@@ -157,25 +165,34 @@ pub(crate) fn prepare_for(
     }
 
     let credentials = credentials::check_against_cluster(local, profile, &mut state)?;
-    if matches!(
+    let is_upgrade = matches!(
         context.operation,
         Some(OperationKind::Upgrade | OperationKind::RecreateStatefulSet)
-    ) && let Some(mut plan) = move_volumes::plan(context, release, &state)?
-    {
-        // The volumes must not move for an upgrade that mqctl would then refuse.
-        move_volumes::assume_moved(profile, &mut state);
-        let rest = plan_change(context, release, &state, credentials, operation, opt_ins)?;
-        if rest.is_prerequisite {
-            return Ok(rest);
-        }
+    );
+    let moving = if is_upgrade { move_volumes::plan(context, release, &state)? } else { None };
 
-        let summary = format!("{}: {}", plan.command, plan.summary);
-        plan.notes.overview = rest.plan.notes.overview.map(|it| Overview { summary, ..it });
-        plan.notes.explanations.extend(rest.plan.notes.summary.map(|summary| ("then", summary)));
-        let moving = Some(release.clone());
-        return Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, rest.found) });
+    // The volumes must not move for an upgrade that mqctl would then refuse, so that is planned too.
+    if moving.is_some() {
+        move_volumes::assume_moved(profile, &mut state);
     }
-    plan_change(context, release, &state, credentials, operation, opt_ins)
+    let change = match plan_change(context, release, &state, &credentials, operation, opt_ins)? {
+        Planned::Prerequisite(plan) => return Ok(PreparedPlan::prerequisite(*plan, credentials)),
+        Planned::Change(change) => change.to_plan(),
+    };
+    let Some(mut plan) = moving else {
+        return Ok(PreparedPlan {
+            plan: change,
+            credentials,
+            is_prerequisite: false,
+            moving: None,
+        });
+    };
+
+    let summary = format!("{}: {}", plan.command, plan.summary);
+    plan.notes.overview = change.notes.overview.map(|overview| Overview { summary, ..overview });
+    plan.notes.explanations.extend(change.notes.summary.map(|summary| ("then", summary)));
+    let moving = Some(release.clone());
+    Ok(PreparedPlan { moving, ..PreparedPlan::prerequisite(plan, credentials) })
 }
 
 /// Previews the change and plans it. Each paragraph adds what it has learned to the input of the
@@ -184,10 +201,10 @@ pub(crate) fn plan_change(
     context: &Context,
     release: &Release,
     state: &Live,
-    credentials: ResolvedCredentials,
+    credentials: &ResolvedCredentials,
     operation: Option<Operation>,
     opt_ins: OptIns<'_>,
-) -> Result<PreparedPlan> {
+) -> Result<Planned> {
     let release = &state.adapt(release);
 
     // If the upgrade needs intermediate versions, the first of them gets all checks below.
@@ -204,7 +221,7 @@ pub(crate) fn plan_change(
         release,
         later,
         state,
-        credentials: &credentials,
+        credentials,
         chart: profile.chart_source(&context.cache()?),
         timeout: context.timeout_or(profile.timeouts.boot),
         address_timeout: context.timeout_or(exposure::LIMIT),
@@ -220,15 +237,16 @@ pub(crate) fn plan_change(
 
     // Ask the brokers for their queues if their number changes, and for their definitions.
     let scaling = scaling::fetch_checked(context, &change)?;
-    let pending_definitions = PendingDefinitions::fetch(context, &change)?;
-    change.import = pending_definitions.import.as_ref();
+    let PendingDefinitions { import, pruning, warnings } =
+        PendingDefinitions::fetch(context, &change)?;
+    change.import = import.as_ref();
 
     // Helm renders the next revision. It may refuse because of objects that mqctl can adopt, so its
     // error counts only after that check.
     let definitions = DefinitionsFile::readable(profile);
     let preview = ChangePreview::fetch(context, &change, operation.is_none(), definitions.as_ref());
     if let Some(plan) = prerequisites::adoption(context, &change, &preview)? {
-        return Ok(PreparedPlan::prerequisite(plan, credentials));
+        return Ok(Planned::Prerequisite(Box::new(plan)));
     }
     let preview = preview?;
     require_matching_chart(&change, &preview.objects)?;
@@ -241,25 +259,28 @@ pub(crate) fn plan_change(
     change.forecast = &forecast;
     change.drift = &drift;
 
-    // Plan the change itself, then add the steps of the features around it.
-    let mut plan = planner::install(&change)?;
-    references::check(context, &mut plan, &change, &preview.objects)?;
-    pending_definitions.add_to(&mut plan);
-    add_tls_steps(context, &mut plan, &change)?;
-    if !change.awaits_chart() {
-        Bindings { tools: &context.tools, release, state }.add_to(&mut plan)?;
-        plan.steps.extend(schedule::apply(release, state, &preview.objects));
-        record_profile::add_to(&mut plan, release, state);
-    }
-    add_network_warnings(context, &mut plan, &change, &preview.objects)?;
-    scale::add_to(&mut plan, &change, scaling.as_ref())?;
-    read_back::add_to(&mut plan, &change);
-    plan.warnings.extend(release.rehearsal_warning());
+    // Plan the features around the release, and then the change as a whole.
+    let removes_brokers = scaling.is_some() && change.removes_brokers();
+    let mut additions = plan_additions(context, &change, &preview.objects)?;
+    additions.warnings.extend(warnings.iter().chain(&pruning.warnings).map(Text::from));
+    let DeployPlan { mut outline, mut phases } =
+        planner::install(&change, Additions { scaling, pruning, ..additions })?;
+
+    let runs_helm = phases.helm.is_some();
+    outline.warnings.extend(references::check(context, &change, &preview.objects, runs_helm)?);
+    outline.warnings.extend(network_warnings(context, &change, &preview.objects)?);
+    outline.warnings.extend(release.rehearsal_warning());
 
     // Only the complete plan shows whether it needs a backup, and which permissions.
-    if plan.impact() == Impact::Destructive {
-        export_first::unless_down(context, &mut plan, state, mqctl!["doctor", profile.name])?;
+    if phases.impact() == Impact::Destructive && phases.backup.is_none() {
+        match export_first::unless_down(context, release, state, mqctl!["doctor", profile.name])? {
+            Export::Planned(step) => phases.backup = Some(*step),
+            Export::Impossible(warning) => outline.warnings.push(warning),
+        }
     }
+    outline.notes.profile_changes = overview::profile_changes(&change).unwrap_or_default();
+    let mut planned = DeployPlan { outline, phases };
+    let plan = planned.to_plan();
     require_permissions_for(plan.ops(), state, target)?;
 
     // Few upgrades need these permissions, so the first observation hasn't asked for them.
@@ -267,7 +288,7 @@ pub(crate) fn plan_change(
     if recreate_statefulset::recreates(&change) && !opt_ins.recreate {
         further.extend(RECREATE_PERMISSIONS);
     }
-    if scaling.is_some() && change.removes_brokers() {
+    if removes_brokers {
         further.extend(STOP_PERMISSIONS);
     }
     if !further.is_empty() {
@@ -275,11 +296,10 @@ pub(crate) fn plan_change(
         require_permissions_for(plan.ops(), &state, target)?;
     }
 
-    plan.notes.profile_changes = overview::profile_changes(&change).unwrap_or_default();
     if overview::is_wanted(context) {
-        plan.notes.overview = overview::fetch(context, &change, &plan);
+        planned.outline.notes.overview = overview::fetch(context, &change, &plan);
     }
-    Ok(PreparedPlan { plan, found: credentials, is_prerequisite: false, moving: None })
+    Ok(Planned::Change(Box::new(planned)))
 }
 
 /// Reads the secrets that are known without the cluster, and warns if they are easy to get.
@@ -402,41 +422,60 @@ fn find_drift(change: &ReleaseChange<'_>, definitions: Option<Definitions>) -> V
     DriftInput { release, state, answers, definitions }.differences()
 }
 
-/// Adds the steps for a generated certificate, and ends the plan with a login over TLS.
-fn add_tls_steps(context: &Context, plan: &mut Plan, change: &ReleaseChange<'_>) -> Result<()> {
-    let Release { profile, target, names } = change.release;
+/// Plans the certificate, the Secrets of applications and the backup schedule.
+fn plan_additions<'a>(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+    objects: &[Value],
+) -> Result<Additions<'a>> {
+    let ReleaseChange { release, state, .. } = *change;
+    let Release { profile, target, names } = release;
+    let mut additions = Additions::default();
+
     let now = Timestamp(context.now().as_second());
-    certificate::planner::add_to(plan, change.release, change.state, now)?;
-
-    if change.awaits_chart() {
-        return Ok(());
+    additions.certificate = certificate::planner::issue_if_due(release, state, now)?;
+    let issues_certificate = additions.certificate.is_some();
+    if !issues_certificate {
+        additions.warnings = certificate::planner::warnings(profile, state, now);
     }
-    let Some(secret) = profile.tls_secret() else { return Ok(()) };
+    if change.awaits_chart() {
+        return Ok(additions);
+    }
 
-    // An empty plan gets the login only if a broker refuses it now, so that a second run does not
-    // hide the failure of the first.
-    if plan.steps.is_empty() {
+    // Every plan with steps tests the login itself.
+    let may_have_no_steps = !issues_certificate
+        && state.stateful_set.as_ref().is_some_and(BrokerSet::all_ready)
+        && (change.opt_ins.without_chart || planner::is_unchanged(change, &change.values()));
+    if profile.tls_secret().is_some() && may_have_no_steps {
         let login = tls_login::command(target, &names.pods[0], &profile.credentials.username);
         let reply = context.tools.run(&login, &change.credentials.secrets)?;
-        if !matches!(tls_login::parse(&reply), TlsLogin::Failed(_)) {
-            return Ok(());
-        }
+        additions.fails_tls_login = matches!(tls_login::parse(&reply), TlsLogin::Failed(_));
     }
 
-    plan.steps.push(certificate::planner::log_in(profile, secret, names.pods.clone()));
-    Ok(())
+    // A problem with a binding must not block a plan that may end an outage.
+    match (Bindings { tools: &context.tools, release, state }).update_all(issues_certificate) {
+        Ok(steps) => additions.bindings = steps,
+        Err(error) if state.is_outage() => {
+            let reason = error.downcast::<Failure>()?.message;
+            let warning = format!("{reason}; the plan leaves all bindings as they are");
+            additions.warnings.push(warning.into());
+        }
+        Err(error) => return Err(error),
+    }
+
+    additions.schedule.extend(schedule::apply(release, state, objects));
+    Ok(additions)
 }
 
 /// Warns if the change may let more clients reach the brokers.
 ///
 /// # Errors
 /// The change exposes brokers that have a user with a guessable password.
-fn add_network_warnings(
+fn network_warnings(
     context: &Context,
-    plan: &mut Plan,
     change: &ReleaseChange<'_>,
     objects: &[Value],
-) -> Result<()> {
+) -> Result<Vec<Text>> {
     let ReleaseChange { release, state, .. } = *change;
     let is_exposed_by_chart = objects.iter().any(|object| {
         object["kind"] == "Service"
@@ -444,9 +483,10 @@ fn add_network_warnings(
     });
     let adds_external_service = release.profile.expose.is_some() && state.external.is_none();
 
+    let mut warnings = Vec::new();
     if state.stateful_set.is_some() && (is_exposed_by_chart || adds_external_service) {
-        plan.warnings.extend(open_users::refuse(context, release, state, &[])?);
+        warnings.extend(open_users::refuse(context, release, state, &[])?);
     }
-    plan.warnings.extend(network_policies::warning(context, change)?);
-    Ok(())
+    warnings.extend(network_policies::warning(context, change)?);
+    Ok(warnings)
 }

@@ -7,32 +7,30 @@ use super::release_change::ReleaseChange;
 use super::steps::{distribution, replaced_secrets};
 use super::{change_preview, rollout};
 use crate::context::Context;
-use crate::engine::Plan;
 use crate::helm::HelmRelease;
 use crate::helm::hooks::ANNOTATION;
 use crate::kube::objects::annotation;
-use crate::kube::op::Effect;
 use crate::live::references::{self, Planned, ReferenceReport};
 use crate::live::state::Existence;
-use crate::text::text;
+use crate::text::{Text, text};
 
-/// `previewed` are the objects of the next revision, if Helm has rendered them already.
+/// `previewed` are the objects of the next revision, if Helm has rendered them already. Returns a
+/// warning if some objects couldn't be checked.
 ///
 /// # Errors
 /// An object is missing: exit 78, nothing changed.
 pub(super) fn check(
     context: &Context,
-    plan: &mut Plan,
     change: &ReleaseChange<'_>,
     previewed: &[Value],
-) -> Result<()> {
+    runs_helm: bool,
+) -> Result<Option<Text>> {
     let ReleaseChange { release, state, .. } = *change;
     if change.awaits_chart() || !starts_pods(change) {
-        return Ok(());
+        return Ok(None);
     }
 
     // After an interrupted upgrade, Helm can't preview the revision that the plan deploys.
-    let runs_helm = plan.ops().any(|op| matches!(op.effect(), Effect::Deploys { .. }));
     let mut objects = previewed.to_vec();
     if runs_helm && objects.is_empty() && state.release.is_present() {
         objects = change_preview::render_offline(context, change)?;
@@ -59,8 +57,7 @@ pub(super) fn check(
         }
         return Err(failure.into());
     }
-    plan.warnings.extend(report.warning().map(Into::into));
-    Ok(())
+    Ok(report.warning().map(Text::from))
 }
 
 /// A pod that keeps running doesn't miss anything, so other changes go ahead.

@@ -95,7 +95,7 @@ fn ready_tags(state: &ClusterState) -> impl Iterator<Item = &str> {
 /// never older than a broker, wherever the plan is interrupted.
 pub(crate) fn write_profile_first(plan: &mut Plan, profile: &Profile, text: String) {
     let line = profile.line_for_tag(&profile.image.tag);
-    plan.steps.insert(0, edit::write_profile(profile, line, text));
+    plan.begin_with([edit::write_profile(profile, line, text)]);
 
     let path = profile.path.display();
     plan.next_steps.push(format!("{path} has the new version; commit it if it is in Git").into());

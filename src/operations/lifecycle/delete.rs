@@ -199,7 +199,7 @@ pub(crate) fn plan(
     let timeout = context.timeout_or(profile.timeouts.boot);
     let mut plan = delete(&state, purge, timeout)?;
     plan.steps.splice(0..0, repair_record::steps(release, &records));
-    plan.steps.splice(0..0, schedule::delete(release, &state));
+    plan.begin_with(schedule::delete(release, &state));
     Ok((plan, state))
 }
 

@@ -178,9 +178,12 @@ impl Recovery<'_> {
             {
                 let claim = &self.names.claims[ordinal];
                 step.impact = Impact::Destructive;
-                step.effects.push(format!(
-                    "claim {claim} is deleted, with all that {pod} got as a cluster of its own"
-                ));
+                step.effects.push(
+                    format!(
+                        "claim {claim} is deleted, with all that {pod} got as a cluster of its own"
+                    )
+                    .into(),
+                );
                 step = step.loses([Loss::Claim(claim.clone()), Loss::Broker(pod.clone())]);
                 step = step.run(recovery::delete_claim(self.target, claim));
             }

@@ -1,6 +1,6 @@
 //! Replaces a release with a new installation: the common part of a rebuild and a restore.
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use crate::context::Context;
 use crate::error::Failure;
@@ -9,7 +9,8 @@ use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, users};
 use crate::live::observe::require_permissions;
 use crate::live::state::ClusterState;
-use crate::operations::deploy::prepare::{self, PreparedPlan};
+use crate::operations::deploy::phases::DeployPlan;
+use crate::operations::deploy::prepare::{self, Planned};
 use crate::operations::deploy::prerequisites;
 use crate::operations::deploy::release_change::{Operation, OptIns};
 use crate::operations::helm_release::pending;
@@ -22,10 +23,10 @@ pub mod rebuild;
 pub(crate) fn finish(context: &Context, release: &Release) -> Result<ExitCode> {
     let local = credentials::local(context, &release.profile)?;
     let mut state = fetch_release(context, release)?;
-    let credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
+    let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
 
-    let mut prepared = plan_installation(context, release, state, credentials, false)?;
-    context.run_plan(&prepared.plan, &mut prepared.found.secrets)
+    let installation = plan_installation(context, release, state, &credentials, false)?;
+    context.run_plan(&installation.to_plan(), &mut credentials.secrets)
 }
 
 /// Reads the release with all its pods and volumes, also those beyond the profile's `replicas`, and
@@ -41,13 +42,14 @@ pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live
     Ok(state)
 }
 
+/// Plans the installation on `state`, from which the caller has removed what it will delete.
 pub(crate) fn plan_installation(
     context: &Context,
     release: &Release,
     mut state: Live,
-    credentials: ResolvedCredentials,
+    credentials: &ResolvedCredentials,
     replaces_release: bool,
-) -> Result<PreparedPlan> {
+) -> Result<DeployPlan> {
     state.users = users::fetch(&context.tools, release, &state)?;
     // The import may give the profile's `users` old passwords, so the plan writes all of them
     // afterwards.
@@ -56,7 +58,12 @@ pub(crate) fn plan_installation(
     }
 
     let opt_ins = OptIns { replaces_release, ..OptIns::default() };
-    prepare::plan_change(context, release, &state, credentials, Some(Operation::Install), opt_ins)
+    let install = Some(Operation::Install);
+    match prepare::plan_change(context, release, &state, credentials, install, opt_ins)? {
+        Planned::Change(installation) => Ok(*installation),
+        // Without opt-ins, a missing prerequisite is refused before it gets here.
+        Planned::Prerequisite(plan) => bail!("this has to be done first: {}", plan.summary),
+    }
 }
 
 /// Refuses to delete a release that the profile does not describe, or that Helm could not install

@@ -5,19 +5,18 @@
 //! after an interruption therefore imports the same backup, and neither exports nor deletes the new
 //! cluster.
 
-use std::mem;
 use std::path::PathBuf;
 
 use crate::definitions::Import;
 use crate::engine::lost_messages::LostMessages;
-use crate::engine::{Plan, Step, create_secret, health};
+use crate::engine::{Plan, Step};
 use crate::live::Live;
 use crate::live::journal::{Operation, Rebuild};
 use crate::live::state::ClusterState;
 use crate::operations::brokers::removal;
+use crate::operations::definitions::backup::backup_step;
 use crate::operations::definitions::tasks::CompareDefinitions;
-use crate::operations::definitions::{backup, import};
-use crate::operations::deploy::steps::read_back;
+use crate::operations::deploy::phases::{DeployPlan, Phases};
 use crate::operations::recovery::queues::check::WaitForQueueLeaders;
 use crate::profile::Release;
 use crate::rabbitmq::inventory::ClusterInventory;
@@ -39,28 +38,20 @@ pub(crate) struct RebuildInput<'a> {
     /// The note for this rebuild.
     pub(crate) note: &'a Rebuild,
     /// The installation on the cluster as the deletion leaves it, or the rest of it.
-    pub(crate) install: Plan,
+    pub(crate) install: DeployPlan,
 }
 
 /// Plans a rebuild, or the rest of an interrupted one.
 pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
-    let RebuildInput { release, old, mut install, .. } = input;
-
-    let mut installation = mem::take(&mut install.steps);
-    if let Some(import) = &input.import {
-        let position = position_of_restore(&installation);
-        installation.splice(position..position, restore(release, import));
-    }
+    let RebuildInput { release, old, .. } = input;
+    let DeployPlan { mut outline, phases } = input.install;
+    let Phases { create_secret, backup, prepare, helm, boot, import, log_in, configure, compare } =
+        phases;
 
     // The Secret must contain the credentials before the brokers are gone.
-    let mut steps: Vec<Step> =
-        installation.extract_if(.., |step| step.is(create_secret::STEP)).collect();
-    // A difference from the profile must not leave the rebuild unfinished, because that blocks the
-    // upgrade that fixes it. So the comparison comes last.
-    let comparison = installation.pop_if(|step| step.is(read_back::STEP));
-
+    let mut steps = Vec::from_iter(create_secret);
     if let Some((pod, file)) = input.export {
-        steps.push(backup::backup_step(&release.target, pod, file));
+        steps.push(backup_step(&release.target, pod, file));
     }
     let rebuild = Operation::Rebuild(input.note.clone());
     steps.push(
@@ -71,36 +62,41 @@ pub(crate) fn rebuild(input: RebuildInput<'_>) -> Plan {
     if let Some(old) = old {
         steps.extend(removal::discard(old));
     }
-    steps.extend(installation);
+
+    steps.extend(backup);
+    steps.extend(prepare);
+    steps.extend(helm);
+    steps.extend(boot);
+
+    // The backup comes before the profile's file, because the first import decides the type of a
+    // queue. The profile's `users` come later still, and so get their current passwords.
+    let import_backup = input.import.iter().flat_map(|import| restore(release, import));
+    if import.is_some() {
+        steps.extend(import_backup);
+        steps.extend(import);
+        steps.extend(log_in);
+    } else {
+        steps.extend(log_in);
+        steps.extend(import_backup);
+    }
+    steps.extend(configure);
+
+    // A difference from the profile must not leave the rebuild unfinished, because that blocks the
+    // upgrade that fixes it. So the comparison comes last.
     steps.push(
         Step::changes("finish the rebuild", "")
             .record(&release.target, |journal| journal.operation = Some(Operation::Rebuilt))
             .done("rebuild finished"),
     );
-    steps.extend(comparison);
+    steps.extend(compare);
 
     let has_messages = old.is_some_and(|old| old.has_existing_data());
-    install.notes.lost_messages =
+    outline.notes.lost_messages =
         has_messages.then(|| input.inventory.map(LostMessages::of).unwrap_or_default());
     if let Some(import) = &input.import {
-        describe_import(&mut install, release, import, input.overridden.as_deref());
+        describe_import(&mut outline, release, import, input.overridden.as_deref());
     }
-    Plan { command: "rebuild", summary: format!("rebuild: {}", install.summary), steps, ..install }
-}
-
-/// Where the import of the backup belongs among the steps of the installation.
-fn position_of_restore(installation: &[Step]) -> usize {
-    // The profile's `users` come after the login. They get their current passwords, even if the
-    // backup is old.
-    let after_login =
-        installation.iter().position(|step| step.is(health::STEP)).map_or(0, |login| login + 1);
-
-    // The backup comes before the profile's file, because the first import decides the type of a
-    // queue.
-    match installation.iter().position(|step| step.is(import::STEP)) {
-        Some(import) => import.min(after_login),
-        None => after_login,
-    }
+    Plan { command: "rebuild", summary: format!("rebuild: {}", outline.summary), steps, ..outline }
 }
 
 /// Adds the warnings of the import, and the line that reports its result.
@@ -128,7 +124,7 @@ fn restore(release: &Release, import: &Import) -> [Step; 2] {
         detail: import.summary.clone(),
         done: format!("imported {}", import.summary),
         notes: Vec::new(),
-        ..import.unverified_step(&release.target, pod)
+        ..import.step(&release.target, pod, false)
     };
     let compare =
         Step::reads("compare", "the brokers with the backup; each queue must have a leader")

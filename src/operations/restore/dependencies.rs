@@ -189,11 +189,7 @@ impl Dependencies {
         plan.warnings.extend(self.warnings.clone());
 
         let Release { profile, target, .. } = &self.release;
-        let steps = profile.restored.all().iter().map(|object| create(target, object));
-
-        // The step that creates mqctl's Secret also creates the namespace and the Lease.
-        let position = usize::from(plan.creates_secret_first());
-        plan.steps.splice(position..position, steps);
+        plan.begin_with(profile.restored.all().iter().map(|object| create(target, object)));
     }
 }
 

@@ -2,7 +2,6 @@
 //!
 //! The StatefulSet creates the claims, so that Kubernetes places the volumes as it places the pods.
 
-use std::mem;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
@@ -13,7 +12,7 @@ use super::trial_pod;
 use crate::chart::{ChartRef, ResourceNames};
 use crate::engine::execution::Execution;
 use crate::engine::journal::record;
-use crate::engine::{Action, Condition, Plan, Step, Task, create_secret, operator};
+use crate::engine::{Action, Condition, Plan, Step, Task};
 use crate::error::Failure;
 use crate::kube::annotations::BOOTED_TAG;
 use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
@@ -32,7 +31,7 @@ use crate::operations::backup::volumes::{self, Volumes};
 use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::volumes::KeepAside;
 use crate::operations::brokers::{removal, shutdown, start};
-use crate::operations::deploy::steps::read_back;
+use crate::operations::deploy::phases::{DeployPlan, Phases};
 use crate::profile::Release;
 use crate::rabbitmq::broker::Function;
 use crate::system::process::StdinPart;
@@ -51,51 +50,59 @@ impl Restore<'_> {
     /// StatefulSet that it creates.
     pub(crate) fn plan(
         &self,
-        mut install: Plan,
+        install: DeployPlan,
         old: &Live,
         old_release: &OldRelease,
         new_set: &Value,
         note: &journal::Restore,
     ) -> Result<Plan> {
-        let backup = self.backup;
-        let mut before_helm = mem::take(&mut install.steps);
-        let comparison = before_helm.pop_if(|step| step.is(read_back::STEP));
-        let helm = before_helm
-            .iter()
-            .position(operator::deploys)
-            .context("the installation has no Helm step")?;
-        let after_helm = before_helm.split_off(helm + 1);
-        let helm = before_helm.pop();
+        let DeployPlan { mut outline, phases } = install;
+        let Phases {
+            create_secret,
+            backup,
+            prepare,
+            helm,
+            boot,
+            import,
+            log_in,
+            configure,
+            compare,
+        } = phases;
+        let helm = helm.context("the installation has no Helm step")?;
 
         // Creating the Secret also creates the Lease. Nothing else may change before the trial.
-        let mut steps: Vec<Step> =
-            before_helm.extract_if(.., |step| step.is(create_secret::STEP)).collect();
+        let mut steps = Vec::from_iter(create_secret);
         steps.extend(trial_pod::step(self.release, old, new_set));
         steps.push(self.begin(old_release, note));
-        steps.extend(before_helm);
+        steps.extend(backup);
+        steps.extend(prepare);
 
         steps.extend(self.make_room(old, old_release, note));
         steps.extend(self.hold_back());
-        steps.extend(helm);
+        steps.push(helm);
 
         steps.push(self.create_volumes(&objects::read::<StatefulSet>(new_set)?.spec)?);
         steps.extend(self.fill_volumes(note));
         steps.extend(self.start(old, 0));
-        steps.push(counts::compare(backup));
+        steps.push(counts::compare(self.backup));
         steps.extend(old_release.delete_volumes());
         steps.push(self.finish(note));
 
-        steps.extend(after_helm);
-        steps.extend(comparison);
+        // What remains is an ordinary installation.
+        steps.extend(boot);
+        steps.extend(import);
+        steps.extend(log_in);
+        steps.extend(configure);
+        steps.extend(compare);
 
-        install.warnings.extend(self.warnings());
-        install.next_steps.insert(0, self.result().into());
+        outline.warnings.extend(self.warnings());
+        outline.next_steps.insert(0, self.result().into());
         Ok(Plan {
             command: "backup restore",
             summary: self.summary(),
             steps,
             fails_on_stuck_pods: true,
-            ..install
+            ..outline
         })
     }
 

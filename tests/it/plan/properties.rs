@@ -13,7 +13,7 @@ use mqctl::kube::target::Target;
 use mqctl::live::Live;
 use mqctl::live::credentials::{CredentialOrigin, ResolvedCredentials};
 use mqctl::live::state::{BrokerSet, ClusterState, Existence};
-use mqctl::operations::deploy::planner::install;
+use mqctl::operations::deploy::planner::{Additions, install};
 use mqctl::operations::deploy::release_change::{Operation, OptIns, ReleaseChange};
 use mqctl::operations::lifecycle::delete;
 use mqctl::profile;
@@ -184,7 +184,9 @@ fn planned(
         later: &[],
         opt_ins: OptIns::default(),
     };
-    install(&given).map_err(|error| format!("{error:#}"))
+    install(&given, Additions::default())
+        .map(|planned| planned.to_plan())
+        .map_err(|error| format!("{error:#}"))
 }
 
 /// Returns the cluster after an install of this profile.

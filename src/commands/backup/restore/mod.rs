@@ -129,15 +129,15 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let old = state.take_release(&Rebuild::default(), &release.profile.image.tag);
     state.restored_annotations = Some(backup.manifest.claim_annotations.clone());
     let replaces_release = old.release.is_present() || old.has_existing_data();
-    let mut prepared =
-        reinstall::plan_installation(context, release, state, credentials, replaces_release)?;
-    prepared.plan.notes.lost_messages = lost_messages;
-    prepared.plan.warnings.extend(links);
+    let mut install =
+        reinstall::plan_installation(context, release, state, &credentials, replaces_release)?;
+    install.outline.notes.lost_messages = lost_messages;
+    install.outline.warnings.extend(links);
     let objects = with_stateful_sets(&yaml::parse_documents(&rendered.stdout));
     let is_broker_set =
         |it: &Value| kind(it) == "StatefulSet" && name(it) == release.names.stateful_set;
     let new_set = objects.into_iter().find(is_broker_set).unwrap_or_else(|| json!({}));
-    let mut plan = restore.plan(prepared.plan, &old, &old_release, &new_set, &note)?;
+    let mut plan = restore.plan(install, &old, &old_release, &new_set, &note)?;
     if let Some(saved) = &saved_profile {
         saved.add_to(&mut plan)?;
     }
@@ -146,7 +146,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let check = check_archives(release, backup);
     let mut exit_code = context.run_secondary_plan(&check, &mut SecretStore::default())?;
     if exit_code == ExitCode::Success {
-        exit_code = context.run_plan(&plan, &mut prepared.found.secrets)?;
+        exit_code = context.run_plan(&plan, &mut credentials.secrets)?;
         old_release::report_kept_volumes(context, release);
     }
     Ok(exit_code)

@@ -151,11 +151,9 @@ impl SavedProfile {
             ..write
         };
 
-        // The step that creates mqctl's Secret must stay first, because it also creates the Lease.
-        let position = usize::from(plan.creates_secret_first());
         // The profile comes after its files, because a second run takes it for complete.
         let steps = self.files.step().into_iter().chain([write]).chain(write_rule(&files));
-        plan.steps.splice(position..position, steps);
+        plan.begin_with(steps);
         Ok(())
     }
 }

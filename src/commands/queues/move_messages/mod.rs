@@ -1,5 +1,7 @@
 //! `mqctl queues move NAME QUEUE --to QUEUE | --to-origin`
 
+use std::iter;
+
 use anyhow::Result;
 use clap::{ArgGroup, Args, value_parser};
 
@@ -17,6 +19,7 @@ use crate::profile::Release;
 use crate::system::secret::SecretStore;
 use crate::system::units::count;
 use crate::text::printable::one_line;
+use crate::text::{Text, text};
 use task::MoveMessages;
 
 mod origins;
@@ -60,7 +63,7 @@ pub(super) fn run(args: &MoveArgs, context: &Context) -> Result<ExitCode> {
     let state = lease::observe_when_free(context, &query)?;
     let release = state.release().clone();
 
-    let names: Vec<&str> = std::iter::once(queue.as_str()).chain(args.to.as_deref()).collect();
+    let names: Vec<&str> = iter::once(queue.as_str()).chain(args.to.as_deref()).collect();
     let prepare = || {
         let candidates = Candidates::fetch(context, &release, &state, &names)?;
         let source = candidates.select(queue, vhost.as_deref())?;
@@ -107,29 +110,36 @@ fn step(
     total: u64,
 ) -> Result<Step> {
     let to = target.map_or("the queues of origin".to_owned(), |target| target.name.to_string());
-    let mut effects =
-        vec![format!("moves {} from {} to {to}", count(total, "message"), source.name)];
-    effects.extend(origins.iter().map(|origin| format!("may deliver to `{}`", one_line(origin))));
+    let messages = Text::volatile(count(total, "message"));
+    let mut effects = vec![text!["moves ", messages, format!(" from {} to {to}", source.name)]];
+
+    effects.extend(
+        origins.iter().map(|origin| format!("may deliver to `{}`", one_line(origin)).into()),
+    );
     if source.depth.consumers > 0 {
-        effects.push("the consumers of the queue keep their messages, and may get more".to_owned());
+        effects.push("the consumers of the queue keep their messages, and may get more".into());
     }
 
     let mut impact = Impact::Modifying;
     if let Some(target) = target {
         if source.facts.kind == "quorum" && target.facts.kind == "classic" {
-            effects.push(format!(
-                "{to} is a classic queue, which has no replicas; it will store all of these \
+            effects.push(
+                format!(
+                    "{to} is a classic queue, which has no replicas; it will store all of these \
                  messages as persistent"
-            ));
+                )
+                .into(),
+            );
         }
         require_room(profile, source, target, total)?;
         if target.facts.max_length.or(target.facts.max_bytes).is_some() {
-            effects
-                .push(format!("{to} has a length limit, which its publishers will reach sooner"));
+            effects.push(
+                format!("{to} has a length limit, which its publishers will reach sooner").into(),
+            );
         }
         if let Some(risk) = risk_of_loss(source, target) {
             impact = Impact::Destructive;
-            effects.push(risk);
+            effects.push(risk.into());
         }
     }
 

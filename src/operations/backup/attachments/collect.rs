@@ -132,12 +132,11 @@ impl Collected {
         let mut stored: Vec<&str> = attachments.objects.keys().map(String::as_str).collect();
         stored.extend(attachments.files.as_ref().map(|_| "the profile's files"));
         if !stored.is_empty() {
-            step.effects
-                .push(format!("whoever can read the backup also gets {}", stored.join(", ")));
+            step.effects.push(text!["whoever can read the backup also gets ", stored.join(", ")]);
         }
         if !requirements.is_empty() {
             let requirements = one_line(&Vec::from_iter(requirements).join(", "));
-            step.effects.push(format!("a restore also needs {requirements}"));
+            step.effects.push(text!["a restore also needs ", requirements]);
         }
 
         step.warnings.extend(warnings);

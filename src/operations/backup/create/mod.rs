@@ -12,7 +12,6 @@ use super::repository::{Backup, Entry, Repository};
 use super::retention::{self, Retention};
 use super::volumes::{self, Volumes};
 use crate::chart::ResourceNames;
-use crate::commands::backup::create::CreateArgs;
 use crate::context::Context;
 use crate::diagnosis::health::fetch::HealthReport;
 use crate::engine::{Plan, lease};
@@ -40,6 +39,14 @@ pub(crate) mod health;
 pub(crate) mod planner;
 mod tasks;
 
+/// What the command line asks for, beyond the profile's `backup` section.
+pub(crate) struct BackupRequest<'a> {
+    pub(crate) is_cold: bool,
+    pub(crate) keep: Option<u32>,
+    /// `--repository LOCATION` if the user has passed it, for the commands in hints.
+    pub(crate) repository_flag: Vec<&'a str>,
+}
+
 /// Plans to start the brokers that an interrupted backup has left stopped.
 pub(crate) fn abandon(context: &Context, release: &Release) -> Result<Plan> {
     Ok(start_again(context, &observe(context, release)?))
@@ -60,7 +67,7 @@ pub(crate) fn start_again(context: &Context, live: &Live) -> Plan {
 }
 
 pub(crate) fn plan(
-    args: &CreateArgs,
+    request: &BackupRequest<'_>,
     context: &Context,
     state: &Live,
     health: &HealthReport,
@@ -88,8 +95,9 @@ pub(crate) fn plan(
         password_fingerprint: secrets.get(SecretKind::Password).map(|it| it.fingerprint().long()),
         ..describe_release(&volumes)
     };
-    manifest.is_cold =
-        args.cold || profile.backup.cold || planner::reason_for_cold(&volumes, &manifest).is_some();
+    manifest.is_cold = request.is_cold
+        || profile.backup.cold
+        || planner::reason_for_cold(&volumes, &manifest).is_some();
     if volumes.probes_check_vhosts() {
         manifest.copies.iter_mut().for_each(|copy| copy.vhost_folders.clear());
     }
@@ -112,14 +120,14 @@ pub(crate) fn plan(
     };
 
     let losses = &manifest.lineage.losses;
-    let keep = args.keep.or(profile.backup.keep);
+    let keep = request.keep.or(profile.backup.keep);
     earlier.retain(|other| other.is_from(target, state));
     let retention = Retention::new(&repository, earlier, keep, losses);
     let recent_loss = lineage::best_to_restore(losses, RECOMMENDED_FOR, current.now);
     let restore_offer = recent_loss.map(|loss| offer::undo_loss(profile, loss));
 
     let backup = Backup { repository, entry, manifest };
-    let verify = mqctl!["backup", "verify", profile.name].args(args.place.flag());
+    let verify = mqctl!["backup", "verify", profile.name].args(&request.repository_flag);
     let next_steps = vec![text![format!("backup {} is complete.   ", backup.entry.id), verify]];
 
     // A copy within the pods needs only `exec`, which has just worked.

@@ -97,7 +97,7 @@ pub(super) fn create(input: CreateInput<'_>) -> Result<Plan, Failure> {
     let complete = write_manifest(&backup, &retention);
     let mut copying =
         if manifest.is_cold { copier.all_together(complete) } else { copier.in_turn(complete) };
-    copying[0].effects = effects(&volumes, manifest, cluster);
+    copying[0].effects = effects(&volumes, manifest, cluster).iter().map(Text::from).collect();
     steps.extend(copying);
 
     steps.push(health::check_afterwards(release));
@@ -257,7 +257,7 @@ fn write_manifest(backup: &Arc<Backup>, retention: &Retention) -> Step {
     let kept = retention.protected.iter().map(|(id, reason)| format!("also keeps {id}, {reason}"));
 
     Step::changes("write the manifest", "with the checksums; this completes the backup")
-        .effects(kept.collect())
+        .effects(kept)
         .action(WriteManifest(Arc::clone(backup)))
         .done(format!("backup {} written", backup.entry.id))
 }

@@ -8,15 +8,13 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 
-use super::certificate;
-use crate::engine::{Plan, Step};
+use crate::engine::Step;
 use crate::error::code::ErrorCode;
-use crate::error::{Failure, error_code_of};
+use crate::error::error_code_of;
 use crate::kube::annotations::BINDINGS;
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::live::state::ClusterState;
-use crate::operations::deploy::steps::users;
 use crate::profile::Release;
 use crate::rabbitmq::users::{Binding, Passwords};
 use crate::system::process::CommandRunner;
@@ -36,33 +34,11 @@ pub(crate) struct Bindings<'a> {
 }
 
 impl Bindings<'_> {
-    /// Adds the steps to the plan of an installation or an upgrade.
+    /// The steps of an installation or an upgrade.
     ///
     /// # Errors
-    /// A Secret has another owner, or mqctl cannot write it. During an outage, which the plan may
-    /// repair, that is only a warning.
-    pub(crate) fn add_to(&self, plan: &mut Plan) -> Result<()> {
-        let issues_certificate = plan.steps.iter().any(|step| step.is(certificate::planner::STEP));
-
-        let steps = match self.update_all(issues_certificate) {
-            Ok(steps) => steps,
-            Err(error) if self.state.is_outage() => {
-                let reason = error.downcast::<Failure>()?.message;
-                let warning = format!("{reason}; the plan leaves all bindings as they are");
-                plan.warnings.push(warning.into());
-                return Ok(());
-            }
-            Err(error) => return Err(error),
-        };
-
-        // An application gets a password as soon as the brokers accept it.
-        let written = plan.steps.iter().position(|step| step.is(users::WRITE_STEP));
-        let position = written.map_or(plan.steps.len(), |index| index + 1);
-        plan.steps.splice(position..position, steps);
-        Ok(())
-    }
-
-    fn update_all(&self, issues_certificate: bool) -> Result<Vec<Step>> {
+    /// A Secret has another owner, or mqctl cannot write it.
+    pub(crate) fn update_all(&self, issues_certificate: bool) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
         if let Some(users) = &self.state.users {
             let Some(passwords) = &users.passwords else { return Ok(steps) };

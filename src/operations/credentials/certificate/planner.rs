@@ -1,7 +1,7 @@
 //! Checks, generates and renews the brokers' certificate, and proves the login over TLS.
 
 use super::tasks::{Authority, CreateAuthority, IssueCertificate, VerifyTlsLogin};
-use crate::engine::{Plan, Step, StepId, create_secret};
+use crate::engine::{Plan, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
@@ -10,8 +10,6 @@ use crate::live::state::{ClusterState, Existence};
 use crate::profile::{Profile, Release, tls};
 use crate::system::timestamp::Timestamp;
 use crate::text::{Text, mqctl, text};
-
-pub(crate) const STEP: StepId = StepId("issue the certificate");
 
 /// Checks the Secret in `tls.secret`. Otherwise, an upgrade would replace a running broker with one
 /// that cannot start.
@@ -43,26 +41,29 @@ pub(crate) fn require_usable(
     }
 }
 
-/// Adds the step or the warnings for the certificate to the plan of an installation or an upgrade.
-pub(crate) fn add_to(
-    plan: &mut Plan,
+/// The step that issues the certificate in a deploy, if mqctl generates it and a new one is due.
+pub(crate) fn issue_if_due(
     release: &Release,
     state: &ClusterState,
     now: Timestamp,
-) -> Result<(), Failure> {
+) -> Result<Option<Step>, Failure> {
     let profile = &release.profile;
-    let Some(name) = profile.tls_secret() else { return Ok(()) };
-
-    if profile.certificate.is_generated && !is_up_to_date(profile, state, name, now) {
-        // The step that creates mqctl's Secret also creates the namespace.
-        let creation = plan.steps.iter().position(|step| step.is(create_secret::STEP));
-        plan.steps.insert(creation.map_or(0, |index| index + 1), generate(release, state)?);
-        return Ok(());
+    let Some(name) = profile.tls_secret() else { return Ok(None) };
+    if !profile.certificate.is_generated || is_up_to_date(profile, state, name, now) {
+        return Ok(None);
     }
+    generate(release, state).map(Some)
+}
 
-    let Some(secret) = state.tls_secret(name) else { return Ok(()) };
+/// The problems of a certificate that a deploy keeps.
+pub(crate) fn warnings(profile: &Profile, state: &ClusterState, now: Timestamp) -> Vec<Text> {
+    let Some(secret) = profile.tls_secret().and_then(|name| state.tls_secret(name)) else {
+        return Vec::new();
+    };
+
+    let mut warnings = Vec::new();
     for problem in secret.problems(profile, now) {
-        plan.warnings.push(format!("{} ({})", problem.message, problem.evidence).into());
+        warnings.push(format!("{} ({})", problem.message, problem.evidence).into());
     }
 
     let authority = profile.authority_secret();
@@ -70,9 +71,9 @@ pub(crate) fn add_to(
         let warning = format!(
             "Secret `{authority}` does not exist; restore it, or mqctl cannot renew the certificate"
         );
-        plan.warnings.push(warning.into());
+        warnings.push(warning.into());
     }
-    Ok(())
+    warnings
 }
 
 /// Plans `mqctl credentials rotate --certificate`. It needs no running broker: an expired
@@ -129,9 +130,8 @@ fn generate(release: &Release, state: &ClusterState) -> Result<Step, Failure> {
     let authority = Authority::of(profile);
 
     let detail = format!("new certificate for 2 years, signed by Secret {}", authority.secret);
-    let mut step = Step::changes(format!("Secret {secret}"), detail)
-        .id(STEP)
-        .done(format!("Secret {secret} written"));
+    let mut step =
+        Step::changes(format!("Secret {secret}"), detail).done(format!("Secret {secret} written"));
 
     if state.tls_secret(&authority.secret).is_none() {
         if state.tls_secret(&secret).is_some() {

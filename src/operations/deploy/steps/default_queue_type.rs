@@ -16,7 +16,7 @@ pub(crate) fn declare_effects(step: &mut Step, changes: &ManifestDiff) {
     step.impact = Impact::Destructive;
     step.effects.push(format!(
         "the default queue type changes from {before} to {after}; existing queues keep their type"
-    ));
+    ).into());
 
     let mut details = vec![
         "the brokers may refuse clients that declare an existing queue without a type",
@@ -26,7 +26,7 @@ pub(crate) fn declare_effects(step: &mut Step, changes: &ManifestDiff) {
     if after == DefaultQueueType::Quorum.as_str() {
         details.push(QUORUM_EFFECTS);
     }
-    step.effects.extend(details.iter().map(|detail| format!("  {detail}")));
+    step.effects.extend(details.iter().map(|detail| format!("  {detail}").into()));
 }
 
 /// The type that one side of the changed lines sets, or else RabbitMQ's own default.

@@ -5,21 +5,22 @@ use anyhow::{Result, anyhow};
 
 use crate::context::Context;
 use crate::definitions::{CheckedDefinitions, DefinitionsFile, Import};
-use crate::engine::Plan;
+use crate::engine::Step;
 use crate::live::refusals::require_ready_pod;
-use crate::operations::definitions::backup;
 use crate::operations::definitions::compare::{compare, fetch_pruning};
 use crate::operations::definitions::prune::Pruning;
+use crate::operations::definitions::tasks::VerifyDefinitions;
+use crate::operations::definitions::{backup, profile_file};
+use crate::operations::deploy::planner::note_boot;
 use crate::operations::deploy::release_change::ReleaseChange;
-use crate::text::Text;
 
 #[derive(Default)]
 pub(crate) struct PendingDefinitions {
     /// All definitions before the first boot, and afterwards only those that are missing or
     /// different.
     pub(crate) import: Option<Import>,
-    pruning: Option<Pruning>,
-    warnings: Vec<String>,
+    pub(crate) pruning: Pruning,
+    pub(crate) warnings: Vec<String>,
 }
 
 impl PendingDefinitions {
@@ -34,9 +35,7 @@ impl PendingDefinitions {
             return Ok(Self::default());
         }
 
-        let checked =
-            DefinitionsFile::new(crate::operations::definitions::profile_file(profile)?, profile)
-                .examine(profile)?;
+        let checked = DefinitionsFile::new(profile_file(profile)?, profile).examine(profile)?;
         if change.state.secret_annotations.booted.is_none() {
             return Self::first_import(context, change, checked);
         }
@@ -91,14 +90,26 @@ impl PendingDefinitions {
             }
             _ => (checked.import_into_unknown()?, Vec::new()),
         };
-        Ok(Self { import: Some(import), pruning: None, warnings })
+        Ok(Self { import: Some(import), warnings, ..Self::default() })
+    }
+}
+
+/// The step that imports the definitions. It runs when all brokers are ready, so that quorum queues
+/// get a member on each. The boot is recorded only afterwards: if the run is interrupted before
+/// that, the next one imports again, which is harmless.
+pub(crate) fn import_step(change: &ReleaseChange<'_>, import: &Import, prunes: bool) -> Step {
+    let target = &change.release.target;
+    let pod = format!("{}-0", target.stateful_set);
+
+    let mut done = format!("definitions imported and verified: {}", import.summary);
+    if let Some(left_out) = import.left_out.summary() {
+        done.push_str(&format!("; {left_out}"));
     }
 
-    /// Adds the deletion and the warnings. The import is part of the plan already.
-    pub(crate) fn add_to(&self, plan: &mut Plan) {
-        plan.warnings.extend(self.warnings.iter().map(Text::from));
-        if let Some(pruning) = &self.pruning {
-            pruning.add_to(plan);
-        }
-    }
+    let step = import
+        .step(target, &pod, prunes)
+        .action(VerifyDefinitions { definitions: import.definitions.clone(), pod })
+        .done(done);
+    let is_first_import = import.diff.is_none();
+    if is_first_import { step.action(note_boot(change)) } else { step }
 }

@@ -9,7 +9,7 @@ use anyhow::Result;
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::{Difference, DriftInput};
 use crate::engine::execution::{Execution, timed_out};
-use crate::engine::{Plan, Step, StepId, Task, wait};
+use crate::engine::{Step, Task, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
@@ -21,26 +21,14 @@ use crate::rabbitmq::{self, BrokerStatus, StatusQuery};
 use crate::system::secret::SecretStore;
 use crate::text::Text;
 
-pub(crate) const STEP: StepId = StepId("compare with the profile");
-
 /// The time limit for the answers of brokers that have just passed the health check.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 
-/// Ends the plan with the comparison. A plan without steps gets it only if something differs now,
-/// so that a second run does not hide the failure of the first.
-pub(crate) fn add_to(plan: &mut Plan, change: &ReleaseChange<'_>) {
-    let differs = change.drift.iter().any(Difference::fails_upgrade);
-    if change.awaits_chart() || (plan.steps.is_empty() && !differs) {
-        return;
-    }
-
+pub(crate) fn step(change: &ReleaseChange<'_>) -> Step {
     let release = change.later.last().unwrap_or(change.release).clone();
-    let step =
-        Step::reads("compare with profile", "version, settings, plugins, volume size and address")
-            .id(STEP)
-            .action(CompareWithProfile { release })
-            .done("the release matches the profile");
-    plan.steps.push(step);
+    Step::reads("compare with profile", "version, settings, plugins, volume size and address")
+        .action(CompareWithProfile { release })
+        .done("the release matches the profile")
 }
 
 /// Checks that the brokers, volumes and Services have what the profile names.

@@ -2,22 +2,15 @@
 
 use serde_json::json;
 
-use crate::engine::{Impact, Plan, Step};
+use crate::engine::{Impact, Step};
 use crate::kube::annotations::PROFILE;
 use crate::kube::kubectl;
 use crate::live::state::ClusterState;
 use crate::profile::{Release, record};
 use crate::system::process::StdinPart;
 
-/// The record comes first: after an interruption, the next run may have nothing left to change.
-pub(crate) fn add_to(plan: &mut Plan, release: &Release, state: &ClusterState) {
-    if plan.steps.iter().any(|step| step.impact != Impact::ReadOnly) {
-        plan.steps.splice(0..0, update(release, state));
-    }
-}
-
 /// Returns the step that replaces another record. The first one is written with the Secret itself.
-fn update(release: &Release, state: &ClusterState) -> Option<Step> {
+pub(crate) fn update(release: &Release, state: &ClusterState) -> Option<Step> {
     let recorded = state.secret_annotations.profile.as_ref()?;
     let current = record::encode(&release.profile);
     if *recorded == current {

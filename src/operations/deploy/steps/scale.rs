@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use super::distribution;
 use crate::diagnosis::drift::DriftKind;
 use crate::diagnosis::health::queue_faults::{self, QueueFault};
-use crate::engine::{Loss, Plan, Step, health};
+use crate::engine::{Loss, Plan, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
 use crate::live::Live;
@@ -94,49 +94,22 @@ fn require_only_scaling(change: &ReleaseChange<'_>, input: &ScaleInput<'_>) -> R
     Err(refusal(ErrorCode::NotWhole, message).hint(hint))
 }
 
-/// Adds the steps for queue members and for leaving brokers to the plan that applies the profile
-/// with Helm.
-///
-/// # Errors
-/// Kubernetes would delete the volumes of the brokers that leave.
-pub(crate) fn add_to(
-    plan: &mut Plan,
+/// The step that gives queues a member on each broker, if they may lack one.
+pub(crate) fn add_members(
     change: &ReleaseChange<'_>,
     input: Option<&ScaleInput<'_>>,
-) -> Result<(), Failure> {
-    match input {
-        Some(input) if input.removes_brokers() => {
-            plan.steps.splice(0..0, input.remove_brokers()?);
-            plan.warnings.extend(input.leaving().filter_map(|(_, pod)| input.loss_warning(&pod)));
-        }
-        _ => add_members(plan, change, input),
+) -> Option<Step> {
+    if input.is_some_and(ScaleInput::removes_brokers) {
+        return None;
     }
 
-    let Some(input) = input else { return Ok(()) };
-    let desired = input.release.profile.replicas;
-    if input.live != desired {
-        plan.summary = format!("from {} to {}", input.live, count(desired, "broker"));
-    }
-    plan.notes.drift.retain(|difference| difference.kind != DriftKind::Replicas);
-    plan.next_steps.extend(input.next_steps());
-    Ok(())
-}
-
-/// Adds the step that gives queues their members, right after the login has shown that the brokers
-/// are one cluster.
-fn add_members(plan: &mut Plan, change: &ReleaseChange<'_>, input: Option<&ScaleInput<'_>>) {
     let misplaced = input.and_then(ScaleInput::count_misplaced);
-    let step = if has_joining_brokers(change) || (change.opt_ins.scale && misplaced != Some(0)) {
-        place_members(change.release, "add queue members", misplaced)
+    if has_joining_brokers(change) || (change.opt_ins.scale && misplaced != Some(0)) {
+        Some(place_members(change.release, "add queue members", misplaced))
     } else if may_lack_members(change) {
-        add_missing_members(change.release)
+        Some(add_missing_members(change.release))
     } else {
-        return;
-    };
-
-    match plan.steps.iter().position(|step| step.is(health::STEP)) {
-        Some(login) => plan.steps.insert(login + 1, step),
-        None => plan.steps.push(step),
+        None
     }
 }
 
@@ -273,20 +246,40 @@ impl ScaleInput<'_> {
         Some(misplaced.count())
     }
 
-    fn remove_brokers(&self) -> Result<Vec<Step>, Failure> {
+    /// Saves the definitions, if queues are lost with the brokers that leave.
+    pub(crate) fn backup_step(&self) -> Option<Step> {
         let Release { target, names, .. } = self.release;
+        self.loses_queues()
+            .then(|| backup::backup_step(target, &names.pods[0], self.backup.clone()))
+    }
 
-        let mut steps = Vec::new();
-        if self.loses_queues() {
-            steps.push(backup::backup_step(target, &names.pods[0], self.backup.clone()));
+    /// The steps that take brokers out of the cluster before Helm removes their pods.
+    ///
+    /// # Errors
+    /// Kubernetes would delete the volumes of the brokers that leave.
+    pub(crate) fn remove_brokers(&self) -> Result<Vec<Step>, Failure> {
+        if !self.removes_brokers() {
+            return Ok(Vec::new());
         }
-        steps.push(place_members(self.release, "move queue members", self.count_misplaced()));
 
+        let mut steps =
+            vec![place_members(self.release, "move queue members", self.count_misplaced())];
         for (ordinal, pod) in self.leaving() {
             steps.extend(self.forget(&pod));
             steps.push(shutdown::stop_removed(self.state, ordinal)?);
         }
         Ok(steps)
+    }
+
+    /// Rewords the outline of an upgrade for a change in the number of brokers.
+    pub(crate) fn describe(&self, outline: &mut Plan) {
+        let desired = self.release.profile.replicas;
+        if self.live != desired {
+            outline.summary = format!("from {} to {}", self.live, count(desired, "broker"));
+        }
+        outline.warnings.extend(self.leaving().filter_map(|(_, pod)| self.loss_warning(&pod)));
+        outline.notes.drift.retain(|difference| difference.kind != DriftKind::Replicas);
+        outline.next_steps.extend(self.next_steps());
     }
 
     /// Takes a broker out of the cluster. A pod that has never joined and does not run needs no
@@ -304,9 +297,9 @@ impl ScaleInput<'_> {
         let step = if lost.is_empty() {
             Step::changes(title, "stops the broker, which then has no queues")
         } else {
-            let notes = lost
-                .iter()
-                .map(|queue| Style::Removed.text(format!("- {}", self.with_messages(queue))));
+            let notes = lost.iter().map(|queue| {
+                text![Style::Removed.text(format!("- `{queue}`")), self.messages_in(queue)]
+            });
             Step::destroys(title, format!("with {}", count(lost.len(), "classic queue")))
                 .notes(notes)
                 .loses(lost.iter().map(|queue| Loss::Queue(queue.id())))
@@ -324,18 +317,21 @@ impl ScaleInput<'_> {
         self.leaving().any(|(_, pod)| !self.classic_queues(&pod).is_empty())
     }
 
-    /// `` `orders` (12 messages) ``
-    fn with_messages(&self, queue: &Queue) -> String {
+    /// ` (12 messages)`
+    fn messages_in(&self, queue: &Queue) -> Text {
         let mut counted = self.inventory.iter().flat_map(|inventory| &inventory.queues);
         match counted.find(|other| other.names() == queue.names()).and_then(Queue::messages) {
-            Some(messages) => format!("`{queue}` ({})", count(messages, "message")),
-            None => format!("`{queue}` (messages unknown)"),
+            Some(messages) => text![" (", Text::volatile(count(messages, "message")), ")"],
+            None => " (messages unknown)".into(),
         }
     }
 
     fn loss_warning(&self, pod: &str) -> Option<Text> {
-        let lost: Vec<String> =
-            self.classic_queues(pod).iter().map(|queue| self.with_messages(queue)).collect();
+        let lost: Vec<String> = self
+            .classic_queues(pod)
+            .iter()
+            .map(|queue| format!("`{queue}`{}", self.messages_in(queue)))
+            .collect();
         if lost.is_empty() {
             return None;
         }

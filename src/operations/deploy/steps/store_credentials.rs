@@ -8,19 +8,15 @@ use crate::operations::credentials::store::{list, write_secrets_file};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::system::secret::SecretKind;
 
-/// The steps that store the secrets in mqctl's Secret and in the secrets file.
+/// The steps that store the secrets in the secrets file, and in mqctl's Secret if that exists.
 pub(crate) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
     let credentials = change.credentials;
-    let mut steps = Vec::new();
-
-    // A new Secret comes first, because the API server lets only one mqctl process create it.
     if !change.state.secret_annotations.exists {
-        steps.push(create_secret(change));
-        steps.extend(write_secrets_file(credentials, Vec::new()));
-        return steps;
+        return Vec::from_iter(write_secrets_file(credentials, Vec::new()));
     }
 
     // The fresh checkout of a pipeline gets no secret of a running release.
+    let mut steps = Vec::new();
     if change.state.stateful_set.is_none() {
         steps.extend(write_secrets_file(credentials, credentials.to_generate()));
     }
@@ -31,8 +27,13 @@ pub(crate) fn store(change: &ReleaseChange<'_>) -> Vec<Step> {
     steps
 }
 
-/// Creates mqctl's Secret, and the namespace if it is missing.
-fn create_secret(change: &ReleaseChange<'_>) -> Step {
+/// Creates mqctl's Secret if it's missing, and the namespace too. This comes before the secrets
+/// file, because the API server lets only one mqctl process create the Secret.
+pub(crate) fn create_secret(change: &ReleaseChange<'_>) -> Option<Step> {
+    if change.state.secret_annotations.exists {
+        return None;
+    }
+
     let with_namespace = change.state.namespace == Existence::Missing;
     let generate = change.credentials.to_generate();
 
@@ -46,10 +47,11 @@ fn create_secret(change: &ReleaseChange<'_>) -> Step {
     }
 
     let secret = secret_of(change, None).manifest();
-    Step::changes(&title, detail)
+    let step = Step::changes(&title, detail)
         .id(create_secret::STEP)
         .action(CreateSecret { with_namespace, secret, generate })
-        .done(format!("{title} written"))
+        .done(format!("{title} written"));
+    Some(step)
 }
 
 /// What changes in an existing Secret. If the credentials stay the same, the text says so: their

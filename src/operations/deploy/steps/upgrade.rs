@@ -12,14 +12,13 @@ use crate::system::units;
 
 pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
     let mut steps = Vec::new();
-    steps.extend(back_up_before_restart(change));
     steps.extend(upgrade_path::prepare_first_step(change));
     steps.extend(distribution::shut_down(change)?);
     steps.extend(reset_fields(change));
     Ok(steps)
 }
 
-fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {
+pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {
     if change.operation == Operation::Install || distribution::tolerates_missing_brokers(change) {
         return None;
     }

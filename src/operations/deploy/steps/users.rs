@@ -8,7 +8,7 @@ use anyhow::Result;
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::DriftKind;
 use crate::engine::execution::Execution;
-use crate::engine::{Impact, Step, StepId, Task};
+use crate::engine::{Impact, Step, Task};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -22,8 +22,6 @@ use crate::rabbitmq::users::{
 };
 use crate::system::units::count;
 use crate::text::Text;
-
-pub(crate) const WRITE_STEP: StepId = StepId("write the users");
 
 /// The steps that store the generated passwords, and then write the users.
 pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
@@ -76,7 +74,6 @@ pub(crate) fn write_changed(
     let names: Vec<&str> = changed.iter().map(|user| user.name.as_str()).collect();
     let title = format!("write {}", count(names.len(), "user"));
     let step = Step::new(impact, title, "needs no restart")
-        .id(WRITE_STEP)
         .effects(effects)
         .action(WriteUsers(users::write(&changed, passwords)))
         .done(format!("users written: {}", names.join(", ")));

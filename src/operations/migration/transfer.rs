@@ -239,7 +239,7 @@ impl TransferCheck {
     }
 
     /// Fails if the old cluster cannot be stopped yet.
-    pub(super) fn require_unused(
+    pub(crate) fn require_unused(
         &self,
         old: &ClusterInventory,
         new: &ClusterInventory,

@@ -12,7 +12,7 @@ use crate::definitions::{DefinitionsFile, ImportPurpose};
 use crate::engine::{Action, AdditionalLease, LeaseRequest, Plan, PlanNotes, Step};
 use crate::kube::target::{Origin, Target};
 use crate::live::journal::Migration;
-use crate::operations::definitions::backup::{self, SaveDefinitions};
+use crate::operations::definitions::backup::SaveDefinitions;
 use crate::operations::definitions::import;
 use crate::operations::definitions::tasks::VerifyDefinitions;
 use crate::operations::profile_file::create::{self, Files};
@@ -172,7 +172,6 @@ fn import_definitions(input: &MigrationInput<'_>) -> Option<Step> {
 
     let detail = format!("{subject} of {}; saved in {}", input.old.name, input.backup.display());
     let step = Step::changes("import definitions", detail)
-        .id(backup::STEP)
         .action(SaveDefinitions::new(&input.old.target, &input.old.pod, input.backup.clone()))
         .action(import::action(&input.new.target, &input.new.pod, &definitions))
         .action(VerifyDefinitions { definitions, pod: input.new.pod.clone() });
@@ -401,7 +400,7 @@ pub fn retire(deletion: Plan, profile: &Profile, check: Option<&RetirementCheck<
         first.push(delete_shovels(step, &transfer.old, &transfer.new));
     }
     first.push(mark_retired(name, &transfer.old.target, &transfer.new.name));
-    plan.steps.splice(0..0, first);
+    plan.begin_with(first);
 
     let streams = old.streams();
     if !streams.is_empty() {
