@@ -58,7 +58,6 @@ fn command_to_run(plan: &Plan, args: &UpgradeArgs, context: &Context) -> Command
             ("--enable-feature-flags", args.enable_feature_flags),
             ("--recreate-statefulset", args.recreate_statefulset),
             ("--adopt-objects", args.adopt_objects),
-            ("--repair-record", args.repair_record),
         ];
         command = command
             .args(switches.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag))

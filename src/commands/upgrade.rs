@@ -72,12 +72,6 @@ pub struct UpgradeArgs {
     /// flag, unless you pass --yes.
     #[arg(long)]
     pub adopt_objects: bool,
-    /// Repair the Helm release record if it uses a removed Kubernetes API
-    ///
-    /// mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
-    /// flag, unless you pass --yes.
-    #[arg(long)]
-    pub repair_record: bool,
     /// Delete definitions that the profile's `definitions` file lacks
     ///
     /// See `mqctl definitions sync --help` for what is never deleted.
@@ -98,7 +92,6 @@ pub(super) fn prepare(
 ) -> Result<PreparedPlan> {
     let name = args.name.as_deref();
     let opt_ins = OptIns {
-        repair_record: context.allows(args.repair_record),
         recreate: context.allows(args.recreate_statefulset),
         adopt: context.allows(args.adopt_objects),
         feature_flags: context.allows(args.enable_feature_flags || args.to.is_some()),

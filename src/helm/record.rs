@@ -7,21 +7,17 @@
 use std::fmt;
 use std::io::{Read as _, Write as _};
 
-use anyhow::Result;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::Value;
 use zeroize::{Zeroize as _, Zeroizing};
 
 use super::HelmRelease;
 use crate::kube::objects;
-use crate::kube::target::Target;
-use crate::system::digest;
-use crate::system::process::StdinSource;
 
 /// The record of one revision.
 #[derive(Clone, PartialEq)]
@@ -86,34 +82,6 @@ impl ReleaseRecord {
     pub(crate) fn reveal(&self) -> &Value {
         &self.release
     }
-
-    /// Returns the Secret with another manifest and another status, for kubectl. Helm finds the
-    /// record by a label with the status.
-    pub fn repaired(&self, manifest: &str, status: &str) -> SecretManifest {
-        let mut release = self.release.clone();
-        release["manifest"] = manifest.into();
-        release["info"]["status"] = status.into();
-
-        let mut object = self.object.clone();
-        object["metadata"]["labels"]["status"] = status.into();
-        object["data"]["release"] = pack(&release).into();
-        wipe(&mut release);
-        SecretManifest::new(&object)
-    }
-
-    /// Returns a Secret with the same contents that helm does not recognize as a record. Its name
-    /// contains a digest of the contents, so that an existing copy of this name is identical.
-    pub fn copy(&self, target: &Target, lease: &str) -> SecretManifest {
-        let digest = digest::sha256_prefix([self.object["data"].to_string().as_bytes()], 12);
-        let name = format!("{}{}-{digest}", copies_of(lease), self.revision());
-        SecretManifest::new(&json!({
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "type": "Opaque",
-            "data": self.object["data"],
-            "metadata": {"name": name, "labels": target.own_labels()},
-        }))
-    }
 }
 
 /// Prints only the name, because the record contains secrets.
@@ -136,42 +104,6 @@ fn wipe(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(wipe),
         Value::Object(fields) => fields.values_mut().for_each(wipe),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
-    }
-}
-
-/// Returns the prefix in the names of all copies of a release's records.
-pub fn copies_of(lease: &str) -> String {
-    format!("{lease}-record-v")
-}
-
-/// The manifest of a Secret for kubectl. Only its name is printed.
-#[derive(Clone, PartialEq)]
-pub struct SecretManifest {
-    pub name: String,
-    text: Zeroizing<String>,
-}
-
-impl SecretManifest {
-    fn new(object: &Value) -> Self {
-        Self { name: objects::name(object).to_owned(), text: Zeroizing::new(object.to_string()) }
-    }
-}
-
-impl StdinSource for SecretManifest {
-    fn read(&self) -> Result<Zeroizing<String>> {
-        Ok(self.text.clone())
-    }
-}
-
-impl fmt::Display for SecretManifest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Secret {}", self.name)
-    }
-}
-
-impl fmt::Debug for SecretManifest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SecretManifest({})", self.name)
     }
 }
 
@@ -200,6 +132,8 @@ pub(crate) fn pack(release: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn secret(release: &Value) -> Value {
@@ -244,8 +178,7 @@ mod tests {
     #[test]
     fn prints_no_contents() {
         let record = ReleaseRecord::read(&secret(&json!({"info": {"status": "canary"}}))).unwrap();
-        let sealed = record.repaired("canary", "canary");
-        let shown = format!("{record:?} {sealed:?} {sealed}");
+        let shown = format!("{record:?}");
         assert!(!shown.contains("canary") && !shown.contains("H4sI"), "{shown}");
     }
 }

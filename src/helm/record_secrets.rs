@@ -1,28 +1,16 @@
 //! Kubectl commands for Helm's release records and for the APIs that a server serves.
 
-use std::sync::Arc;
-
 use serde::Deserialize;
 
-use super::record::SecretManifest;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl::{self, call};
-use crate::kube::objects::Kind;
-use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
+use crate::system::process::{CommandOutput, CommandSpec};
 
 /// Reads all records of a release, with their contents.
 pub fn list(target: &Target) -> CommandSpec {
     let selector = format!("owner=helm,name={}", target.release);
     call(target, &["get", "secrets", "--selector", &selector, "--output", "json"])
-}
-
-/// Replaces a record. Fails if the record has changed since mqctl read it.
-pub fn replace(target: &Target, record: SecretManifest) -> Op {
-    let args = ["replace", "--filename", "-", "--output", "name"];
-    let manifest = vec![StdinPart::Source(Arc::new(record))];
-    Op::on_objects(call(target, &args).with_stdin(manifest), &["update"], &[Kind::Secret])
 }
 
 /// Lists the kinds that the API server serves in one group version, such as `policy/v1beta1`.

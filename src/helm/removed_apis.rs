@@ -1,4 +1,4 @@
-//! APIs that Kubernetes has removed, and how the manifest of a release record is migrated.
+//! Finds the objects in a release record whose APIs Kubernetes has removed.
 //!
 //! Source: Kubernetes documentation, "Deprecated API Migration Guide".
 
@@ -32,8 +32,13 @@ pub struct RemovedApi {
     pub object: String,
     /// The group version that is not served, such as `policy/v1beta1`.
     pub api: String,
-    /// The group version that replaces it, if there is one.
-    pub to: Option<&'static str>,
+}
+
+impl RemovedApi {
+    /// Kubernetes' own API groups either have no dot in their name, or end in `.k8s.io`.
+    pub fn is_custom_resource(&self) -> bool {
+        self.api.contains('.') && !self.api.contains(".k8s.io/")
+    }
 }
 
 impl ServedApis {
@@ -57,51 +62,8 @@ pub fn removed(manifest: &str, served: &ServedApis) -> Vec<RemovedApi> {
         .map(|object| RemovedApi {
             object: object_name(object),
             api: text(object, "apiVersion").to_owned(),
-            to: successor(object),
         })
         .collect()
-}
-
-/// Replaces the removed APIs in a manifest. Leaves out objects whose API has no successor.
-pub fn migrate(manifest: &str, served: &ServedApis) -> String {
-    let mut documents = Vec::new();
-    for document in manifest.split("\n---\n") {
-        let objects = yaml::parse_documents(document);
-        let Some(object) = objects.first().filter(|object| served.lacks(object)) else {
-            documents.push(document.to_owned());
-            continue;
-        };
-        let Some(new_api) = successor(object) else { continue };
-
-        // A comment above the key may contain the same version.
-        let (comment, body) = document.split_at(document.find("\napiVersion:").unwrap_or(0));
-        let body = body.replacen(text(object, "apiVersion"), new_api, 1);
-        documents.push(format!("{comment}{body}"));
-    }
-    documents.join("\n---\n")
-}
-
-/// Returns the group version that replaces the removed API of an object.
-///
-/// The object itself stays as it is, even if the new version has other fields. Helm 3 and 4 only
-/// look up kind and name in a record: an upgrade and an uninstall work with an old Ingress under
-/// `networking.k8s.io/v1`.
-fn successor(object: &Value) -> Option<&'static str> {
-    Some(match (text(object, "apiVersion"), text(object, "kind")) {
-        ("policy/v1beta1", "PodDisruptionBudget") => "policy/v1",
-        ("extensions/v1beta1", "Ingress" | "NetworkPolicy") | ("networking.k8s.io/v1beta1", _) => {
-            "networking.k8s.io/v1"
-        }
-        ("rbac.authorization.k8s.io/v1beta1" | "rbac.authorization.k8s.io/v1alpha1", _) => {
-            "rbac.authorization.k8s.io/v1"
-        }
-        ("apps/v1beta1" | "apps/v1beta2", _)
-        | ("extensions/v1beta1", "Deployment" | "DaemonSet" | "ReplicaSet") => "apps/v1",
-        ("batch/v1beta1", "CronJob") => "batch/v1",
-        ("autoscaling/v2beta1" | "autoscaling/v2beta2", _) => "autoscaling/v2",
-        ("scheduling.k8s.io/v1beta1", _) => "scheduling.k8s.io/v1",
-        _ => return None,
-    })
 }
 
 fn text<'a>(object: &'a Value, key: &str) -> &'a str {
@@ -120,7 +82,7 @@ mod tests {
         "\n---\napiVersion: monitoring.coreos.com/v1\nkind: ServiceMonitor\nmetadata: {name: q}";
 
     #[test]
-    fn replaces_the_version_or_leaves_the_object_out() {
+    fn finds_the_objects_whose_kind_is_not_served() {
         let manifest = format!("{BUDGET}{MONITOR}{CONFIG}");
         assert_eq!(possibly_removed(&manifest), ["policy/v1beta1", "monitoring.coreos.com/v1"]);
 
@@ -128,16 +90,11 @@ mod tests {
             let monitors = ("monitoring.coreos.com/v1".to_owned(), vec![kind.to_owned()]);
             ServedApis([("policy/v1beta1".to_owned(), Vec::new()), monitors].into())
         };
-        let budget = BUDGET.replace("apiVersion: policy/v1beta1", "apiVersion: policy/v1");
-        assert_eq!(migrate(&manifest, &serving("PodMonitor")), format!("{budget}{CONFIG}"));
-        assert_eq!(
-            migrate(&manifest, &serving("ServiceMonitor")),
-            format!("{budget}{MONITOR}{CONFIG}")
-        );
-        assert_eq!(
-            migrate(&manifest, &ServedApis::default()),
-            manifest,
-            "an API that was not asked for"
-        );
+        let objects = |served: &ServedApis| -> Vec<String> {
+            removed(&manifest, served).into_iter().map(|removed| removed.object).collect()
+        };
+        assert_eq!(objects(&serving("PodMonitor")), ["PodDisruptionBudget/q", "ServiceMonitor/q"]);
+        assert_eq!(objects(&serving("ServiceMonitor")), ["PodDisruptionBudget/q"]);
+        assert!(objects(&ServedApis::default()).is_empty(), "an API that was not asked for");
     }
 }

@@ -32,7 +32,6 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
         ["patch", "lease", name, ..] => either(lease::renew(cluster, name, call)),
         ["delete", "--raw", path, ..] => either(lease::delete(cluster, path, call)),
         ["replace", ..] => match Object::all_in(call.input()).remove(0) {
-            record if record.kind == "Secret" => replace_helm_record(cluster, &record),
             object => either(lease::replace(cluster, object)),
         },
         ["create", ..] => create(cluster, call),
@@ -217,17 +216,6 @@ fn apply_secret(cluster: &Cluster, mut secret: Object) {
         secret.metadata.annotations.entry(key).or_insert(value);
     }
     cluster.store(&secret);
-}
-
-/// After a failed uninstall, `helm list` shows the status of the record.
-fn replace_helm_record(cluster: &Cluster, record: &Object) -> Reply {
-    cluster.store(record);
-    cluster.change_json("release", |release| {
-        if release["status"] == "uninstalling" {
-            release["status"] = record.metadata.labels["status"].as_str().into();
-        }
-    });
-    Reply::default()
 }
 
 fn annotate(cluster: &Cluster, words: &[&str]) -> Reply {

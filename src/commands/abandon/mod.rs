@@ -16,7 +16,6 @@ use crate::live::observe::{
 };
 use crate::live::state::helm_records;
 use crate::live::{self, Live, discovery};
-use crate::operations::helm_release::repair_record;
 use crate::operations::{backup, credentials, restore};
 use crate::profile::Release;
 use crate::rabbitmq::{self, BrokerStatus};
@@ -120,10 +119,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
 
     // If Helm cannot use a record, the commands that clear the release make it worse.
     if live.release.get().is_some_and(HelmRelease::pending) {
-        let records = helm_records::fetch(&context.tools, &release)?;
-        if let Some(refusal) = repair_record::refusal(&release, &records, "upgrade") {
-            return Err(refusal.into());
-        }
+        helm_records::require_usable(&context.tools, &release)?;
     }
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);

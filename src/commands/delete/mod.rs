@@ -43,19 +43,13 @@ pub struct DeleteArgs {
     /// and the namespace if nothing else is in it.
     #[arg(long, requires = "purge")]
     pub everything: bool,
-    /// Repair the Helm release record if it uses a removed Kubernetes API
-    ///
-    /// mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
-    /// flag, unless you pass --yes.
-    #[arg(long)]
-    pub repair_record: bool,
 }
 
 pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
 
-    let (mut plan, state) = plan(context, &release, args.purge, args.repair_record)?;
+    let (mut plan, state) = plan(context, &release, args.purge)?;
     if args.purge {
         let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
         plan.steps.splice(0..0, bindings.delete_all()?);

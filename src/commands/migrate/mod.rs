@@ -260,7 +260,7 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
 /// Without a profile, mqctl only stops the brokers. Their Helm release may contain applications.
 fn plan_end(context: &Context, release: &Release) -> Result<(Plan, Live)> {
     if release.profile.discovered.is_none() {
-        return delete::plan(context, release, false, false);
+        return delete::plan(context, release, false);
     }
 
     let state = lifecycle::observe(context, release)?;

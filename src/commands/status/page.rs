@@ -183,11 +183,11 @@ impl StatusReport<'_> {
             facts.push(fact("unfinished", unfinished.text()));
         }
         facts.extend(self.drift_facts());
-        if let Some(object) = self.objects_of_removed_apis().first() {
+        if let Some(unusable) = self.records.unusable.first() {
+            let object = &self.objects_of_removed_apis()[0];
             let problem =
                 format!("Helm cannot use it, because this cluster does not serve {object}");
-            let repair = mqctl!["upgrade", name, "--repair-record"];
-            facts.push(fact("record", text![problem, ": ", repair]));
+            facts.push(fact("record", text![problem, ": ", unusable.fix(&self.release.target)]));
         }
 
         // The table of brokers shows which of them are not ready.

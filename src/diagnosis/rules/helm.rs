@@ -66,7 +66,7 @@ pub(super) fn pending(snapshot: &Snapshot) -> Option<Finding> {
 pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
     let unusable = snapshot.cluster.unusable_record.as_ref()?;
     let removed = unusable.removed.first()?;
-    let revision = unusable.record.revision();
+    let revision = unusable.revision;
     // After a failed uninstall or an interrupted Helm operation, every further command fails,
     // although the brokers run.
     let is_stuck = snapshot.cluster.release.get().is_some_and(HelmRelease::pending);
@@ -80,7 +80,7 @@ pub(super) fn record_api(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::error(ErrorCode::RecordApi, title)
         .warning_if(!is_stuck)
         .evidence(evidence)
-        .fix(mqctl!["upgrade", snapshot.profile.name, "--repair-record"])
+        .fix(unusable.fix(&snapshot.target))
         .risk("none; but `helm uninstall` fails and leaves the release `uninstalling`");
     Some(finding)
 }

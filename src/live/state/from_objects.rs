@@ -118,8 +118,6 @@ impl ClusterState {
             self.user_passwords = Some(objects::read::<SecretObject>(object)?.texts());
         } else if name == names.retired {
             self.retired = RetiredSecrets::read(&objects::read(object)?);
-        } else if name.starts_with(&record::copies_of(&names.lease)) {
-            self.copies.push(name.to_owned());
         } else {
             self.tls_secrets.push(TlsSecret::from_secret(&objects::read(object)?));
         }

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 
 use crate::chart::ChartRef;
+use crate::error::code::ErrorCode;
+use crate::error::{ErrorKind, Failure};
 use crate::helm::record::ReleaseRecord;
 use crate::helm::removed_apis::{self, RemovedApi, ServedApis};
 use crate::helm::{HelmRelease, record_secrets};
@@ -15,15 +17,29 @@ use crate::kube::target::{Origin, Target};
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
 use crate::system::secret::SecretStore;
+use crate::text::{Command, Text};
+
+const MAPKUBEAPIS: &str = "https://github.com/helm/helm-mapkubeapis";
 
 /// A release record that Helm cannot use.
 #[derive(Clone, Debug, PartialEq)]
 pub struct UnusableRecord {
-    pub record: ReleaseRecord,
+    pub revision: u32,
     /// The objects whose APIs the cluster does not serve; at least one.
     pub removed: Vec<RemovedApi>,
-    /// The status that the record must get after a failed uninstall, so that Helm can use it again.
-    pub status: Option<&'static str>,
+}
+
+impl UnusableRecord {
+    /// What makes the record usable again.
+    pub(crate) fn fix(&self, target: &Target) -> Text {
+        // The plugin only knows Kubernetes' own APIs.
+        if let Some(custom) = self.removed.iter().find(|removed| removed.is_custom_resource()) {
+            return format!("reinstall the CustomResourceDefinitions for {}", custom.api).into();
+        }
+
+        let install = Command::new(["helm", "plugin", "install", MAPKUBEAPIS]);
+        target.helm(&["mapkubeapis", &target.release]).comment(format!("needs a plugin: {install}"))
+    }
 }
 
 /// What Helm's records say about a release.
@@ -32,18 +48,26 @@ pub(crate) struct HelmRecords {
     /// The release as `helm list` would print it.
     pub(crate) release: Option<HelmRelease>,
     pub(crate) unusable: Vec<UnusableRecord>,
-    pub(crate) served: ServedApis,
 }
 
-/// Fetches the records of a release that exists.
+/// Checks that Helm can upgrade and uninstall a release that exists.
 ///
 /// # Errors
-/// The user may not read the records, or the API server does not answer which APIs it serves.
-pub(crate) fn fetch(tools: &CommandRunner, release: &Release) -> Result<HelmRecords> {
-    match call(release) {
-        Some(call) => read(tools, &release.target, &tools.run(&call, &SecretStore::default())?),
-        None => Ok(HelmRecords::default()),
-    }
+/// A record contains a removed API, or the records or the served APIs can't be read.
+pub(crate) fn require_usable(tools: &CommandRunner, release: &Release) -> Result<()> {
+    let target = &release.target;
+    let Some(call) = call(release) else { return Ok(()) };
+    let records = read(tools, target, &tools.run(&call, &SecretStore::default())?)?;
+    let Some(unusable) = records.unusable.first() else { return Ok(()) };
+
+    let RemovedApi { object, api } = &unusable.removed[0];
+    let message = format!(
+        "Helm cannot change release `{}`: its record (revision {}) contains {object} of {api}, \
+         which this cluster does not serve",
+        target.release, unusable.revision,
+    );
+    let failure = Failure::before_changes(ErrorKind::Mismatch, message);
+    Err(failure.code(ErrorCode::RecordApi).hint(unusable.fix(target)).into())
 }
 
 /// The call that lists the records. The built-in chart needs none, because it has never used an API
@@ -58,7 +82,7 @@ pub(crate) fn call(release: &Release) -> Option<CommandSpec> {
 /// not every cluster serves.
 ///
 /// # Errors
-/// As `fetch`.
+/// The user may not read the records, or the API server does not answer which APIs it serves.
 pub(crate) fn read(
     tools: &CommandRunner,
     target: &Target,
@@ -72,23 +96,23 @@ pub(crate) fn read(
         kubectl::items(reply).iter().filter_map(ReleaseRecord::read).collect();
     records.sort_by_key(ReleaseRecord::revision);
 
-    let Some(last) = records.pop() else { return Ok(HelmRecords::default()) };
-    let deployed = records.into_iter().rfind(|record| record.status() == "deployed");
-    let repaired_status = if deployed.is_some() { "failed" } else { "deployed" };
+    let Some(last) = records.last() else { return Ok(HelmRecords::default()) };
     let release = Some(last.listed());
 
-    let read_by_helm: Vec<ReleaseRecord> = [last].into_iter().chain(deployed).collect();
+    // `helm mapkubeapis` can leave an older revision marked as deployed. Helm takes the newest.
+    let deployed = records.iter().rfind(|record| record.status() == "deployed");
+    let mut read_by_helm = vec![last];
+    read_by_helm.extend(deployed.filter(|deployed| deployed.revision() != last.revision()));
     let served = fetch_served_apis(tools, target, &read_by_helm)?;
 
     let mut unusable = Vec::new();
     for record in read_by_helm {
         let removed = removed_apis::removed(record.manifest(), &served);
         if !removed.is_empty() {
-            let status = (record.status() == "uninstalling").then_some(repaired_status);
-            unusable.push(UnusableRecord { record, removed, status });
+            unusable.push(UnusableRecord { revision: record.revision(), removed });
         }
     }
-    Ok(HelmRecords { release, unusable, served })
+    Ok(HelmRecords { release, unusable })
 }
 
 /// Asks the API server which kinds it serves of the APIs in these records. APIs that every cluster
@@ -96,7 +120,7 @@ pub(crate) fn read(
 fn fetch_served_apis(
     tools: &CommandRunner,
     target: &Target,
-    records: &[ReleaseRecord],
+    records: &[&ReleaseRecord],
 ) -> Result<ServedApis> {
     let apis: BTreeSet<String> = records
         .iter()

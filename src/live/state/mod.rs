@@ -118,8 +118,6 @@ pub struct ClusterState {
     pub pods_held_back: bool,
     /// The helper pods that exist. They may belong to another mqctl process that is still running.
     pub helper_pods: Vec<String>,
-    /// The Secrets with copies of Helm's release records. They count as leftovers.
-    pub copies: Vec<String>,
     /// The claims that a deleted release had with another chart.
     pub former_claims: Vec<String>,
     /// The Argo CD or Flux object that would undo changes of the StatefulSet.

@@ -33,6 +33,7 @@ use crate::live::observe::permissions::{
 use crate::live::observe::{StateQuery, require_can_change, require_permissions_for};
 use crate::live::preview::{chart_match, require_accepted};
 use crate::live::state::Existence;
+use crate::live::state::helm_records;
 use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
@@ -145,8 +146,8 @@ pub(crate) fn prepare_for(
     }
 
     // Helm must be able to work on the release, and an earlier version step must have ended.
-    if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
-        return Ok(PreparedPlan::prerequisite(plan, local));
+    if !state.release.is_missing() {
+        helm_records::require_usable(&context.tools, release)?;
     }
     pending::require_no_running_helm(release, &state, context.now())?;
     if matches!(operation, Some(Operation::Upgrade { .. })) {

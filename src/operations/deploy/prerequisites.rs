@@ -1,11 +1,11 @@
-//! The plans that must run before a change can be planned: the installation of the operator, the
-//! repair of Helm's release record, and the adoption of existing objects.
+//! The plans that must run before a change can be planned: the installation of the operator, and
+//! the adoption of existing objects.
 
 use anyhow::Result;
 use serde_json::Value;
 
 use super::change_preview::{self, ChangePreview};
-use super::release_change::{OptIns, ReleaseChange};
+use super::release_change::ReleaseChange;
 use super::steps::adopt_objects;
 use crate::context::Context;
 use crate::engine::{self, Plan};
@@ -15,8 +15,7 @@ use crate::helm::manifest_diff::{ChangeKind, object_name};
 use crate::kube::kubectl;
 use crate::kube::operator::{self, MANIFEST};
 use crate::live::ownership;
-use crate::live::state::{ClusterState, Existence, helm_records};
-use crate::operations::helm_release::repair_record;
+use crate::live::state::{ClusterState, Existence};
 use crate::profile::Release;
 use crate::system::secret::SecretStore;
 
@@ -61,28 +60,6 @@ pub(crate) fn operator(
 
     let timeout = context.timeout_or(release.profile.timeouts.install);
     Ok(Some(engine::operator::install(release, command_name, manifest, &objects, timeout)))
-}
-
-/// Plans to repair a release record that Helm cannot use.
-///
-/// # Errors
-/// The record needs the repair, and the user has not allowed it.
-pub(crate) fn repair(
-    context: &Context,
-    release: &Release,
-    state: &ClusterState,
-    opt_ins: OptIns<'_>,
-) -> Result<Option<Plan>> {
-    if state.release.is_missing() {
-        return Ok(None);
-    }
-
-    let records = helm_records::fetch(&context.tools, release)?;
-    match repair_record::refusal(release, &records, "upgrade") {
-        None => Ok(None),
-        Some(_) if opt_ins.repair_record => Ok(Some(repair_record::plan(release, state, &records))),
-        Some(refusal) => Err(refusal.into()),
-    }
 }
 
 /// Plans to adopt existing objects that Helm would refuse to import. Before the first installation

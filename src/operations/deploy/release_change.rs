@@ -65,8 +65,6 @@ pub enum Operation {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "flags are bools")]
 pub struct OptIns<'a> {
-    /// Repair a Helm release record that names a removed Kubernetes API.
-    pub repair_record: bool,
     /// Recreate the StatefulSet to change immutable fields. Its pods keep running.
     pub recreate: bool,
     /// Adopt existing objects that Helm does not manage yet.

@@ -1,4 +1,3 @@
 //! Gets a Helm release back into a state that Helm can work on.
 
 pub(crate) mod pending;
-pub(crate) mod repair_record;

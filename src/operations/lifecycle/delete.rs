@@ -18,12 +18,12 @@ use crate::live::observe::permissions::{DELETE_PERMISSIONS, PURGE_PERMISSIONS};
 use crate::live::observe::{StateQuery, require_permissions};
 use crate::live::refusals::refusal;
 use crate::live::state::ClusterState;
-use crate::live::state::helm_records::{self, HelmRecords};
+use crate::live::state::helm_records;
 use crate::operations::backup::schedule;
 use crate::operations::brokers::removal;
 use crate::operations::brokers::shutdown::{Shutdown, shut_down};
 use crate::operations::expose;
-use crate::operations::helm_release::{pending, repair_record};
+use crate::operations::helm_release::pending;
 use crate::profile::{Profile, Release, tls};
 use crate::system::units;
 use crate::text::{Text, mqctl, text};
@@ -42,7 +42,6 @@ pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failu
         steps.extend(expose::planner::delete_service(release, live));
         steps.extend(delete_secret(release, live));
         steps.extend(delete_certificate(release, live));
-        steps.extend(delete_record_copies(target, live));
     } else if live.release.is_present() {
         steps.push(removal::uninstall(live, uninstall(live, purge))?);
     }
@@ -134,16 +133,6 @@ fn delete_certificate(release: &Release, state: &ClusterState) -> Option<Step> {
     ))
 }
 
-/// Deletes the copies of Helm release records, which a repair has kept.
-fn delete_record_copies(target: &Target, state: &ClusterState) -> Option<Step> {
-    if state.copies.is_empty() {
-        return None;
-    }
-
-    let objects: Vec<_> = state.copies.iter().map(|name| Kind::Secret.named(name)).collect();
-    Some(destroy(target, "old Helm release records", &state.copies.join(", "), &objects))
-}
-
 fn destroy(target: &Target, title: &str, detail: &str, objects: &[ObjectName]) -> Step {
     Step::destroys(title, detail)
         .run(kubectl::delete(target, objects))
@@ -168,12 +157,7 @@ fn after_delete(release: &Release, state: &ClusterState, and_service: &str) -> V
 }
 
 /// Reads the release and plans its deletion.
-pub(crate) fn plan(
-    context: &Context,
-    release: &Release,
-    purge: bool,
-    may_repair_record: bool,
-) -> Result<(Plan, Live)> {
+pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<(Plan, Live)> {
     let Release { profile, target, .. } = release;
     let mut permissions = DELETE_PERMISSIONS.to_vec();
     if purge {
@@ -185,20 +169,13 @@ pub(crate) fn plan(
     require_own_release(profile, &state)?;
 
     // Helm must be able to uninstall the release.
-    let records = match state.release.get() {
-        Some(_) => helm_records::fetch(&context.tools, release)?,
-        None => HelmRecords::default(),
-    };
-    match repair_record::refusal(release, &records, "delete") {
-        Some(refusal) if !context.allows(may_repair_record) => return Err(refusal.into()),
-        // If `helm uninstall` failed because of the record, no Helm process runs any more.
-        Some(_) => {}
-        None => pending::require_no_running_helm(release, &state, context.now())?,
+    if state.release.is_present() {
+        helm_records::require_usable(&context.tools, release)?;
     }
+    pending::require_no_running_helm(release, &state, context.now())?;
 
     let timeout = context.timeout_or(profile.timeouts.boot);
     let mut plan = delete(&state, purge, timeout)?;
-    plan.steps.splice(0..0, repair_record::steps(release, &records));
     plan.steps.splice(0..0, schedule::delete(release, &state));
     Ok((plan, state))
 }

@@ -9,6 +9,7 @@ use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, users};
 use crate::live::observe::require_permissions;
 use crate::live::state::ClusterState;
+use crate::live::state::helm_records;
 use crate::operations::deploy::prepare::{self, PreparedPlan};
 use crate::operations::deploy::prerequisites;
 use crate::operations::deploy::release_change::{Operation, OptIns};
@@ -36,7 +37,9 @@ pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live
     require_permissions(&state, &release.target)?;
 
     require_own_release(&release.profile, &state)?;
-    prerequisites::repair(context, release, &state, OptIns::default())?;
+    if !state.release.is_missing() {
+        helm_records::require_usable(&context.tools, release)?;
+    }
     pending::require_no_running_helm(release, &state, context.now())?;
     Ok(state)
 }

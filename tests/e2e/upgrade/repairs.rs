@@ -1,7 +1,6 @@
-//! Problems that mqctl offers to repair: immutable fields, small volumes, existing objects, a Helm
-//! record with a removed API, fields of other programs, a killed Helm, and a missing Secret.
+//! Problems that mqctl offers to repair: immutable fields, small volumes, existing objects,
+//! fields of other programs, a killed Helm, and a missing Secret.
 
-use std::io::{Read as _, Write as _};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -21,7 +20,6 @@ use crate::harness::world::{NAME, World};
 
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 const RECREATE: [&str; 4] = ["upgrade", NAME, "--recreate-statefulset", "--yes"];
-const REPAIR: [&str; 4] = ["upgrade", NAME, "--repair-record", "--yes"];
 /// A volume of the test cluster expands within a second.
 const GROWTH: Duration = Duration::from_secs(60);
 /// The time limit for plain Helm on a busy computer.
@@ -40,12 +38,8 @@ pub(super) fn tests() -> Vec<Test> {
             .long()
             .on_test_cluster("ipv4"),
         Test::new("adopt an existing object", || taken_over(Helm::Four)).long(),
-        Test::new("removed API in a Helm record, bitnami", || record(Helm::Three)).long(),
         Setup::family(Family::Bitnami, Helm::Four, 1)
-            .test(
-                "removed custom resource in a Helm record, missing Secret, bitnami",
-                custom_resource_and_secret,
-            )
+            .test("missing Secret, bitnami", missing_secret)
             .long(),
         Test::new("fields managed by other programs, bitnami", fields_of_others).long(),
     ]
@@ -64,9 +58,8 @@ fn policy_and_killed_helm(world: &mut World) {
     drain(world, &password);
 }
 
-fn custom_resource_and_secret(world: &mut World) {
+fn missing_secret(world: &mut World) {
     let password = with_messages(world);
-    record_of_a_custom_resource(world);
     looks_for_its_secret(world);
     drain(world, &password);
 }
@@ -178,108 +171,6 @@ fn taken_over(helm: Helm) {
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     world.delete();
     assert!(world.namespace.object("service", NAME).is_null(), "it is helm's by now");
-}
-
-/// Decodes the revision in a Secret of Helm.
-fn unpacked(secret: &Value) -> Value {
-    let data = secret["data"]["release"].as_str().expect("a record");
-    let bytes = STANDARD.decode(STANDARD.decode(data).expect("base64")).expect("base64 in it");
-    let mut text = String::new();
-    flate2::read::GzDecoder::new(&*bytes).read_to_string(&mut text).expect("gzip in that");
-    serde_json::from_str(&text).expect("JSON in that")
-}
-
-fn packed(revision: &Value) -> String {
-    let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
-    gzip.write_all(revision.to_string().as_bytes()).expect("memory");
-    STANDARD.encode(STANDARD.encode(gzip.finish().expect("memory")))
-}
-
-const BUDGET: &str = "---\n# Source: rabbitmq/templates/pdb.yaml\napiVersion: policy/v1beta1\nkind: PodDisruptionBudget\nmetadata:\n  name: mq-old\nspec:\n  maxUnavailable: 1\n  selector:\n    matchLabels:\n      app: mq-old\n";
-const RECORD: &str = "sh.helm.release.v1.mq.v1";
-
-/// Changes the record to one from before the cluster removed `policy/v1beta1`.
-fn break_record(world: &World, gone: &str) -> Value {
-    let mut secret = world.namespace.object("secret", RECORD);
-    let mut revision = unpacked(&secret);
-    let manifest = revision["manifest"].as_str().expect("a manifest").to_owned();
-    revision["manifest"] = format!("{manifest}{gone}").into();
-    secret["data"]["release"] = packed(&revision).into();
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("record.json");
-    std::fs::write(&file, secret.to_string()).expect("a file in it");
-    world.namespace.kubectl(&["replace", "--filename", &file.display().to_string()]);
-    revision
-}
-
-/// Helm cannot use the record and makes it worse. mqctl repairs it, upgrades, and later deletes the
-/// release.
-fn record(helm: Helm) {
-    let mut world = on_other_chart("record", helm, 1);
-    let password = with_messages(&world);
-    let mut broken = break_record(&world, BUDGET);
-    let pods = world.namespace.pods();
-    for verb in ["upgrade", "install", "plan", "delete"] {
-        world
-            .mqctl(&[verb, NAME, "--no-input"])
-            .expect(78)
-            .assert_stderr(&["PodDisruptionBudget/mq-old of policy/v1beta1"]);
-    }
-    assert_ne!(world.helm(&["uninstall", NAME]).code, Some(0), "helm cannot uninstall");
-    assert_eq!(world.releases()[0].0, "uninstalling");
-    for page in [world.mqctl(&["status", NAME]).expect(1), world.mqctl(&["doctor", NAME]).expect(4)]
-    {
-        assert!(page.stdout.contains("mqctl upgrade mq --repair-record"), "{}", page.summary());
-    }
-    world.mqctl(&["abandon", NAME, "--yes"]).expect(78).assert_stderr(&["RECORD-API"]);
-    world.set_field("/values/terminationGracePeriodSeconds", json!(90));
-    world.mqctl(&[&REPAIR[..], &["-vv"]].concat()).expect(0);
-    // The same but for the version; an upgrade has superseded it since.
-    let manifest =
-        broken["manifest"].as_str().expect("a manifest").replace("policy/v1beta1", "policy/v1");
-    broken["manifest"] = manifest.into();
-    let mut repaired = unpacked(&world.namespace.object("secret", RECORD));
-    for revision in [&mut broken, &mut repaired] {
-        revision["info"] = Value::Null;
-    }
-    assert_eq!(repaired, broken);
-    let copies = world
-        .namespace
-        .names("secrets")
-        .into_iter()
-        .filter(|name| name.contains("mq-mqctl-record-v1-"));
-    assert_eq!(copies.count(), 1);
-    world.assert_healthy();
-    assert_ne!(world.namespace.pods(), pods, "the upgrade was carried out");
-    drain(&world, &password);
-    world.delete();
-    world.mqctl(&["delete", NAME, "--purge", "--confirm", NAME]).expect(0);
-    let left = world.namespace.names("secrets");
-    assert!(!left.iter().any(|name| name.contains("-mqctl-record-")), "{left:?}");
-}
-
-const CUSTOM: &str = "---\n# Source: rabbitmq/templates/gone.yaml\napiVersion: gone.mqctl.example/v1\nkind: Gone\nmetadata:\n  name: mq-old\n";
-
-/// The definition of the custom resource was uninstalled.
-fn record_of_a_custom_resource(world: &World) {
-    break_record(world, CUSTOM);
-    for verb in ["status", "doctor"] {
-        let page = world.mqctl(&[verb, NAME]).expect(0);
-        for words in ["Gone/mq-old of gone.mqctl.example/v1", "mqctl upgrade mq --repair-record"] {
-            assert!(page.stdout.contains(words), "`{words}`: {}", page.summary());
-        }
-    }
-    world
-        .mqctl(&["delete", NAME, "--yes"])
-        .expect(78)
-        .assert_stderr(&["Gone/mq-old", "--repair-record"]);
-    world.mqctl(&REPAIR).expect(0);
-    let manifest = unpacked(&world.namespace.object("secret", RECORD))["manifest"].to_string();
-    assert!(
-        !manifest.contains("gone.mqctl.example") && manifest.contains("StatefulSet"),
-        "{manifest}"
-    );
-    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
 }
 
 /// Starts a manual upgrade with one additional value.

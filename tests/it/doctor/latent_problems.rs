@@ -253,7 +253,7 @@ fn reports_a_helm_record_with_a_removed_api() {
     assert_snapshot!(warned.join("\n"), @"
     ‼ RECORD-API  Helm's record contains PodDisruptionBudget/prodmq of policy/v1beta1, which this cluster does not serve
         revision 4: Helm can neither upgrade nor uninstall the release
-        fix:   mqctl upgrade prodmq --repair-record
+        fix:   helm --kube-context test --namespace rabbitmq mapkubeapis prodmq   # needs a plugin: helm plugin install https://github.com/helm/helm-mapkubeapis
         risk:  none; but `helm uninstall` fails and leaves the release `uninstalling`
         see:   mqctl explain RECORD-API
     ");
