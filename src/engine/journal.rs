@@ -15,7 +15,6 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::error::{ErrorKind, Failure, kind_of};
 use crate::kube::kubectl;
-use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::Live;
@@ -166,7 +165,7 @@ impl<'a> Journals<'a> {
             let finds_complete = request.record.is_some()
                 && request.ends_operation(operation)
                 && report.failed.is_none();
-            if writer.is_deleted || !(self.has_begun || finds_complete) {
+            if !(self.has_begun || finds_complete) {
                 continue;
             }
 
@@ -183,21 +182,6 @@ impl<'a> Journals<'a> {
                 output::print_warning(format!("the result is missing from the journal: {error:#}"));
             }
         }
-    }
-
-    /// Deletes the journals, and writes none afterwards.
-    pub(crate) fn delete(&mut self) -> Result<()> {
-        for writer in &mut self.writers {
-            let object = Kind::ConfigMap.named(&writer.request.journal_name);
-            let delete = kubectl::delete(writer.target, &[object]);
-
-            let reply = writer.context.tools.run(delete.command(), &SecretStore::default())?;
-            if !reply.success() {
-                return Err(kubectl::from_output("kubectl delete", &reply).into());
-            }
-            writer.is_deleted = true;
-        }
-        Ok(())
     }
 }
 
@@ -253,12 +237,11 @@ struct Writer<'a> {
     target: &'a Target,
     request: &'a LeaseRequest,
     stored: StoredJournal,
-    is_deleted: bool,
 }
 
 impl<'a> Writer<'a> {
     fn new(context: &'a Context, target: &'a Target, request: &'a LeaseRequest) -> Self {
-        Self { context, target, request, stored: request.journal.clone(), is_deleted: false }
+        Self { context, target, request, stored: request.journal.clone() }
     }
 
     fn write(

@@ -30,8 +30,6 @@ pub enum LocalChange {
     ActivateNextSecret { name: SecretKind, file: Option<PathBuf> },
     /// Writes a file that contains no secrets, either completely or not at all.
     WriteFile { path: PathBuf, text: String },
-    /// Deletes these files in their order.
-    DeleteFiles(Vec<PathBuf>),
     /// Extracts one of mqctl's own charts into this folder, where Helm reads it.
     ExtractChart(EmbeddedChart, PathBuf),
 }
@@ -48,7 +46,6 @@ impl LocalChange {
             Self::WriteSecretsFile { .. }
             | Self::Generate(_)
             | Self::UseNextIfUnset(_)
-            | Self::DeleteFiles(_)
             | Self::ExtractChart(..) => None,
         }
     }
@@ -82,7 +79,6 @@ impl LocalChange {
                 }
             }
             Self::WriteFile { path, text } => atomic_file::write(path, text, Readers::Umask)?,
-            Self::DeleteFiles(files) => files.iter().try_for_each(fs_err::remove_file)?,
             Self::ExtractChart(chart, folder) => {
                 chart::extract(*chart, folder).context("cannot extract the chart")?;
             }

@@ -16,7 +16,7 @@ struct Flags {
 
 const KUBECTL: Flags = Flags {
     switches: "--all-namespaces --client --follow --force --force-conflicts --ignore-errors \
-               --ignore-not-found --list --namespaced --overwrite --prefix --previous \
+               --ignore-not-found --list --overwrite --prefix --previous \
                --server-side --show-labels --show-managed-fields --stdin --timestamps --tty",
     before_value: "--address --cert --container --context --field-manager --field-selector \
                    --filename --for --from-file --grace-period --key --kubeconfig \
@@ -25,7 +25,7 @@ const KUBECTL: Flags = Flags {
                    --type --verb",
     joined: "--cascade --chunk-size --dry-run --for --force-conflicts --from-env-file \
              --from-file --name --output --patch --port --replicas --selector --since \
-             --since-time --tail --timeout --type --validate --verbs --wait",
+             --since-time --tail --timeout --type --validate --wait",
 };
 
 const HELM: Flags = Flags {

@@ -31,9 +31,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Reply> {
 
         ["patch", "lease", name, ..] => either(lease::renew(cluster, name, call)),
         ["delete", "--raw", path, ..] => either(lease::delete(cluster, path, call)),
-        ["replace", ..] => match Object::all_in(call.input()).remove(0) {
-            object => either(lease::replace(cluster, object)),
-        },
+        ["replace", ..] => either(lease::replace(cluster, Object::all_in(call.input()).remove(0))),
         ["create", ..] => create(cluster, call),
         ["apply", ..] => apply(cluster, call),
         ["annotate", words @ ..] => annotate(cluster, words),

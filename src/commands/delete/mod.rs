@@ -37,12 +37,6 @@ pub struct DeleteArgs {
     /// Delete the volumes and the Secret too; all messages are lost
     #[arg(long)]
     pub purge: bool,
-    /// Also delete all that a purge keeps, except for backups with messages
-    ///
-    /// These are the profile, its secrets files, the certificate authority, the saved definitions,
-    /// and the namespace if nothing else is in it.
-    #[arg(long, requires = "purge")]
-    pub everything: bool,
 }
 
 pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
@@ -60,10 +54,6 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
 
     if args.purge {
         let remains = Remains::find(context, &release, &state)?;
-        if args.everything {
-            remains.delete(context, &mut plan)?;
-            return context.run_plan(&plan, &mut SecretStore::default());
-        }
         plan.notes.explanations.push(("stays", remains.summary()));
         plan.next_steps = remains.describe();
         plan.warnings.extend(remains.warning(&state));

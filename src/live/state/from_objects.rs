@@ -5,7 +5,6 @@ use serde_json::Value;
 use super::{BrokerPod, BrokerSet, ClusterState, Existence, RetiredSecrets, SecretAnnotations};
 use crate::chart::ResourceNames;
 use crate::error::Failure;
-use crate::helm::record;
 use crate::kube::objects::{self, Namespace, SecretObject, Service, rabbitmq_cluster};
 use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::journal::StoredJournal;

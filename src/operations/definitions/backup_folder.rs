@@ -10,6 +10,7 @@ use serde::Serialize;
 use crate::context::Context;
 use crate::kube::target::Target;
 use crate::system::timestamp::Timestamp;
+use crate::text::{Command, shell};
 use crate::ui::output::format_age;
 
 /// The end of a file name. The time is in UTC and has no colons, because some file systems do not
@@ -63,21 +64,24 @@ impl BackupFolder {
         self.path.join(format!("{}{}", self.prefix, self.now.strftime(ENDING)))
     }
 
+    /// The command that deletes the backups of this release, but not those of its namesakes.
+    pub(crate) fn delete_command(&self) -> Command {
+        let start = shell::path(&self.path.join(&self.prefix));
+        Command::new(["rm", "-f"]).unquoted(format!("{start}*.json"))
+    }
+
     /// Returns the newest backup of this release.
     ///
     /// # Errors
     /// The folder exists but cannot be read.
-    pub(crate) fn last(&self) -> Result<Option<Backup>> {
-        Ok(self.all()?.into_iter().max_by_key(|backup| backup.saved_at))
-    }
-
     #[expect(clippy::disallowed_methods, reason = "door: lists the backups")]
-    pub(crate) fn all(&self) -> Result<Vec<Backup>> {
+    pub(crate) fn last(&self) -> Result<Option<Backup>> {
         let entries = match fs_err::read_dir(&self.path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             entries => entries?.collect::<Result<Vec<_>, _>>()?,
         };
-        Ok(entries.iter().filter_map(|entry| self.backup(&entry.path())).collect())
+        let backups = entries.iter().filter_map(|entry| self.backup(&entry.path()));
+        Ok(backups.max_by_key(|backup| backup.saved_at))
     }
 
     /// Reads the age from the name of the file, which survives a copy. `None` if mqctl has not

@@ -34,7 +34,7 @@ use crate::text::{Text, mqctl, text};
 /// Kubernetes would delete volumes that must stay.
 pub fn delete(live: &Live, purge: bool, timeout: Duration) -> Result<Plan, Failure> {
     let release = live.release();
-    let Release { target, names, .. } = release;
+    let names = &release.names;
 
     let mut steps = shut_down(live, if purge { &Shutdown::Purge } else { &Shutdown::Uninstall })?;
     if purge {

@@ -11,7 +11,6 @@ use crate::live::observe::require_permissions;
 use crate::live::state::ClusterState;
 use crate::live::state::helm_records;
 use crate::operations::deploy::prepare::{self, PreparedPlan};
-use crate::operations::deploy::prerequisites;
 use crate::operations::deploy::release_change::{Operation, OptIns};
 use crate::operations::helm_release::pending;
 use crate::operations::lifecycle::delete;

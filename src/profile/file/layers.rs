@@ -97,10 +97,6 @@ impl Layers {
         fields
     }
 
-    pub(crate) fn has_base(&self, path: &Path) -> bool {
-        self.0.iter().skip(1).any(|(file, _)| file.file_name() == path.file_name())
-    }
-
     /// Where this key stands. The file is `None` for the profile's own.
     pub(crate) fn locate(&self, path: &[&str]) -> Option<(Option<&Path>, Position)> {
         let fields = Value::Object(self.merged());

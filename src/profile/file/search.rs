@@ -198,12 +198,6 @@ pub fn namesake(name: &str, path: &Path, search_path: &SearchPath) -> Option<Nam
     }
 }
 
-/// Returns all profiles in the folder of this one, also if it is not on the search path.
-pub(crate) fn beside(path: &Path) -> Vec<PathBuf> {
-    let names = names_in(&Path::new(".").join(path).with_file_name(""));
-    names.iter().map(|name| path.with_file_name(format!("{name}.yaml"))).collect()
-}
-
 /// Returns the names of the profiles in a folder. A folder that cannot be read counts as empty.
 /// A file that begins with `_` is only a base for others.
 #[expect(clippy::disallowed_methods, reason = "the door through which profiles are found")]

@@ -84,21 +84,11 @@ fn encrypted_secrets(world: &mut World) {
 }
 
 fn delete_everything(world: &World) {
-    let foreign = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "shop"}});
-    world.namespace.apply(&[foreign]);
     let purged = world.purge().stdout;
-    let (_, hint) = purged.split_once("delete them too: ").expect("a hint");
+    for command in purged.lines().filter_map(|line| line.strip_prefix("  ")) {
+        run(world, command);
+    }
 
-    World::run(&mut shell(world, hint))
-        .expect(0)
-        .assert_stderr(&["stays: it contains ConfigMap/shop"]);
     assert_eq!(run(world, "ls profiles; find ~/.local -type f"), "_base.yaml\n");
-
-    world.namespace.kubectl(&["delete", "configmap", "shop"]);
-    let once_more = format!("cp profiles/_base.yaml profiles/mq.yaml && {hint}");
-    run(world, &once_more);
-    world.namespace.until("the namespace is gone", BOOT, |namespace| !namespace.exists());
-
-    run(world, &once_more);
-    assert_eq!(run(world, "ls profiles"), "_base.yaml\n", "without a namespace");
+    assert!(!world.namespace.names("configmaps").iter().any(|name| name.contains("mqctl")));
 }

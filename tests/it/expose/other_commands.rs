@@ -132,7 +132,7 @@ fn delete_keeps_the_service_and_purge_removes_it() {
       2  changes   Service prodmq-external          deleted with its address; external clients lose their access
       3  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
 
-    stays         the namespace, the history, the profile with its files; --everything deletes them too
+    stays         the namespace, the history, the profile with its files
     warning: no broker can export the definitions first; ~/home/.local/state/mqctl/prodmq contains no backup
     ");
     world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);

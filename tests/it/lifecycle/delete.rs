@@ -4,7 +4,7 @@ use insta::assert_snapshot;
 
 use crate::harness::abbreviations::abbreviate;
 use crate::harness::objects;
-use crate::harness::world::{PROFILE, SECRETS_FILE, World};
+use crate::harness::world::{SECRETS_FILE, World};
 
 #[test]
 fn stops_brokers_in_order_and_keeps_the_data() {
@@ -52,40 +52,6 @@ fn stops_brokers_in_order_and_keeps_the_data() {
 }
 
 #[test]
-fn everything_spares_the_files_that_another_release_may_need() {
-    let world = World::installed();
-    let plan = |flags: &[&str]| {
-        let delete = ["delete", "--purge", "--everything", "--dry-run"];
-        world.run(&[&delete, flags].concat()).assert_exit(0).stdout
-    };
-    assert!(plan(&["prodmq"]).contains("- profiles/prodmq.yaml"));
-
-    world.write("work/other", "");
-    assert!(!plan(&["prodmq", "--kubeconfig", "other"]).contains("- profiles/"));
-
-    world.write("work/prodmq.yaml", PROFILE);
-    world.write("work/staging.yaml", "extends: prodmq.yaml\n");
-    assert!(plan(&["--profile", "prodmq.yaml"]).contains("another one extends it"));
-    world.write("work/staging.yaml", "extends: prodmq.yaml\nreplicas: [\n");
-    assert!(plan(&["--profile", "prodmq.yaml"]).contains("the profile stays"));
-
-    let warning = "the release is not in this cluster";
-    assert!(!plan(&["prodmq"]).contains(warning));
-    world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
-    assert!(plan(&["prodmq"]).contains(warning));
-}
-
-#[test]
-fn everything_deletes_only_files_if_the_namespace_is_gone() {
-    let world = World::with_secrets();
-
-    let run = world.run(&["delete", "prodmq", "--purge", "--everything", "--confirm", "prodmq"]);
-
-    assert!(run.assert_exit(0).calls.iter().all(|call| !call.stdin.contains("\"Lease\"")));
-    assert!(!world.path(SECRETS_FILE).exists());
-}
-
-#[test]
 fn purge_deletes_volumes_and_secret() {
     let world = World::installed();
     let run = world.run(&["delete", "prodmq", "--purge", "--confirm", "prodmq"]).assert_exit(0);
@@ -95,13 +61,11 @@ fn purge_deletes_volumes_and_secret() {
     );
     assert_snapshot!(run.output(), @r"
     $ mqctl delete prodmq --purge --confirm prodmq   [exit 0]
-    purged. These stay:
-      namespace rabbitmq
-      the history, in configmap/prodmq-mqctl-journal
-      profiles/prodmq.secrets.yaml
-      profiles/prodmq.yaml
-      saved definitions, with password hashes, in ~/home/.local/state/mqctl/prodmq
-    delete them too: mqctl delete prodmq --purge --everything
+    purged. To delete what remains:
+      kubectl --context test --namespace rabbitmq delete --ignore-not-found configmap/prodmq-mqctl-journal   # includes the history
+      rm -f ~/home/.local/state/mqctl/prodmq/test_rabbitmq_*.json   # saved definitions, with password hashes
+      rm -f profiles/prodmq.secrets.yaml profiles/prodmq.yaml   # unless another release or profile needs them
+    namespace rabbitmq stays, because it may contain other things
     test/rabbitmq/prodmq: delete: 5 to change, 2 to destroy
        0.0s definitions saved to ~/home/.local/state/mqctl/prodmq/DATE.json
        0.0s shutdown announced
@@ -133,7 +97,7 @@ fn dry_run_lists_what_a_purge_deletes() {
       7  DESTROYS  3 volumes (24Gi)                 with all messages, queues, users and definitions
       8  DESTROYS  Secret prodmq-mqctl-credentials  with the Erlang cookie and the password
 
-    stays         the namespace, the history, the profile with its files; --everything deletes them too
+    stays         the namespace, the history, the profile with its files
     ");
 }
 
