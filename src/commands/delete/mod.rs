@@ -37,25 +37,13 @@ pub struct DeleteArgs {
     /// Delete the volumes and the Secret too; all messages are lost
     #[arg(long)]
     pub purge: bool,
-    /// Also delete all that a purge keeps, except for backups with messages
-    ///
-    /// These are the profile, its secrets files, the certificate authority, the saved definitions,
-    /// and the namespace if nothing else is in it.
-    #[arg(long, requires = "purge")]
-    pub everything: bool,
-    /// Repair the Helm release record if it uses a removed Kubernetes API
-    ///
-    /// mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
-    /// flag, unless you pass --yes.
-    #[arg(long)]
-    pub repair_record: bool,
 }
 
 pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     context.require_tools()?;
 
-    let (mut plan, state) = plan(context, &release, args.purge, args.repair_record)?;
+    let (mut plan, state) = plan(context, &release, args.purge)?;
     if args.purge {
         let bindings = Bindings { tools: &context.tools, release: &release, state: &state };
         plan.begin_with(bindings.delete_all()?);
@@ -66,10 +54,6 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
 
     if args.purge {
         let remains = Remains::find(context, &release, &state)?;
-        if args.everything {
-            remains.delete(context, &mut plan)?;
-            return context.run_plan(&plan, &mut SecretStore::default());
-        }
         plan.notes.explanations.push(("stays", remains.summary()));
         plan.next_steps = remains.describe();
         plan.warnings.extend(remains.warning(&state));

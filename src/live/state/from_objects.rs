@@ -5,7 +5,6 @@ use serde_json::Value;
 use super::{BrokerPod, BrokerSet, ClusterState, Existence, RetiredSecrets, SecretAnnotations};
 use crate::chart::ResourceNames;
 use crate::error::Failure;
-use crate::helm::record;
 use crate::kube::objects::{self, Namespace, SecretObject, Service, rabbitmq_cluster};
 use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::journal::StoredJournal;
@@ -118,8 +117,6 @@ impl ClusterState {
             self.user_passwords = Some(objects::read::<SecretObject>(object)?.texts());
         } else if name == names.retired {
             self.retired = RetiredSecrets::read(&objects::read(object)?);
-        } else if name.starts_with(&record::copies_of(&names.lease)) {
-            self.copies.push(name.to_owned());
         } else {
             self.tls_secrets.push(TlsSecret::from_secret(&objects::read(object)?));
         }

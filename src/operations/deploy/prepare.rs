@@ -12,9 +12,7 @@ use super::planner::{self, Additions};
 use super::release_change::{Operation, OptIns, ReleaseChange};
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{recreate_statefulset, secret_values};
-use super::{
-    network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path,
-};
+use super::{network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path};
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -27,13 +25,10 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, users};
-use crate::live::observe::permissions::{
-    EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS,
-    install_permissions,
-};
+use crate::live::observe::permissions::{EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS, install_permissions};
 use crate::live::observe::{StateQuery, require_can_change, require_permissions_for};
 use crate::live::preview::{chart_match, require_accepted};
-use crate::live::state::{BrokerSet, Existence};
+use crate::live::state::{BrokerSet, Existence, helm_records};
 use crate::operations::backup::{move_volumes, schedule};
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
@@ -153,8 +148,8 @@ pub(crate) fn prepare_for(
     }
 
     // Helm must be able to work on the release, and an earlier version step must have ended.
-    if let Some(plan) = prerequisites::repair(context, release, &state, opt_ins)? {
-        return Ok(PreparedPlan::prerequisite(plan, local));
+    if !state.release.is_missing() {
+        helm_records::require_usable(&context.tools, release)?;
     }
     pending::require_no_running_helm(release, &state, context.now())?;
     if matches!(operation, Some(Operation::Upgrade { .. })) {

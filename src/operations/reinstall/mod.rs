@@ -8,10 +8,9 @@ use crate::error::exit_code::ExitCode;
 use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, users};
 use crate::live::observe::require_permissions;
-use crate::live::state::ClusterState;
+use crate::live::state::{ClusterState, helm_records};
 use crate::operations::deploy::phases::DeployPlan;
 use crate::operations::deploy::prepare::{self, Planned};
-use crate::operations::deploy::prerequisites;
 use crate::operations::deploy::release_change::{Operation, OptIns};
 use crate::operations::helm_release::pending;
 use crate::operations::lifecycle::delete;
@@ -37,7 +36,9 @@ pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live
     require_permissions(&state, &release.target)?;
 
     require_own_release(&release.profile, &state)?;
-    prerequisites::repair(context, release, &state, OptIns::default())?;
+    if !state.release.is_missing() {
+        helm_records::require_usable(&context.tools, release)?;
+    }
     pending::require_no_running_helm(release, &state, context.now())?;
     Ok(state)
 }
