@@ -160,7 +160,8 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
     Some(match command {
         Command::Install(args) if args.without_chart => OperationKind::InstallWithoutChart,
         Command::Install(_) => OperationKind::Install,
-        Command::Upgrade(args) | Command::Plan(plan::PlanArgs { upgrade: args, .. })
+        Command::Upgrade(upgrade::UpgradeArgs { options: args })
+        | Command::Plan(plan::PlanArgs { upgrade: args, .. })
             if args.recreate_statefulset =>
         {
             OperationKind::RecreateStatefulSet

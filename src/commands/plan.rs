@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 
-use crate::commands::upgrade::{self, UpgradeArgs};
+use crate::commands::options::upgrade::UpgradeOptions;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
@@ -24,14 +24,14 @@ Examples:
   mqctl plan prodmq --detailed-exitcode     exit with 2 if there are changes")]
 pub struct PlanArgs {
     #[command(flatten)]
-    pub upgrade: UpgradeArgs,
+    pub upgrade: UpgradeOptions,
     /// Exit with 2 if the plan contains changes
     #[arg(long)]
     pub detailed_exitcode: bool,
 }
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
-    let prepared = upgrade::prepare(&args.upgrade, None, context)?;
+    let prepared = args.upgrade.prepare(None, context)?;
     let plan = context.check_plan(&prepared.plan, &prepared.credentials.secrets)?;
 
     if context.json() {
@@ -49,7 +49,7 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
     Ok(ExitCode::Success)
 }
 
-fn command_to_run(plan: &Plan, args: &UpgradeArgs, context: &Context) -> Command {
+fn command_to_run(plan: &Plan, args: &UpgradeOptions, context: &Context) -> Command {
     let mut command = mqctl![plan.command].args(&args.name);
 
     if plan.command == "upgrade" {

@@ -10,7 +10,6 @@ use super::{Action, Impact, LocalChange, Plan};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::system::pattern::pattern;
 use crate::text::Text;
 use crate::ui::output;
 use crate::ui::page::Page;

@@ -2,19 +2,19 @@
 //! steps of one. Each module imports only from those that follow it in this list, and a test checks
 //! that.
 //!
-//! - `migration`
-//! - `restore`
-//! - `reinstall`
-//! - `recovery`
-//! - `deploy`
-//! - `lifecycle`
-//! - `backup`
-//! - `profile_file`
-//! - `credentials`
-//! - `definitions`
-//! - `expose`
-//! - `helm_release`
-//! - `brokers`
+//! - `migration`: moves messages to a second release
+//! - `restore`: replaces a release with a backup
+//! - `reinstall`: what a restore and a rebuild share, and the rebuild
+//! - `recovery`: brings brokers and queues back after an outage
+//! - `deploy`: installs and upgrades
+//! - `lifecycle`: stops, starts, restarts and deletes
+//! - `backup`: creates and verifies backups, and moves volumes
+//! - `profile_file`: writes the profile
+//! - `credentials`: stores, adopts and rotates secrets
+//! - `definitions`: saves, imports and prunes definitions
+//! - `expose`: manages the Service for external clients
+//! - `pending_release`: clears interrupted Helm operations
+//! - `brokers`: the only way to stop, start or replace a broker, with the guards inside
 
 pub mod backup;
 pub mod brokers;
@@ -22,9 +22,9 @@ pub mod credentials;
 pub mod definitions;
 pub mod deploy;
 pub mod expose;
-pub mod helm_release;
 pub mod lifecycle;
 pub mod migration;
+pub(crate) mod pending_release;
 pub mod profile_file;
 pub mod recovery;
 pub mod reinstall;

@@ -11,8 +11,8 @@ use crate::live::Live;
 use crate::live::journal::{Journal, Problem};
 use crate::live::state::Baseline;
 use crate::operations::brokers::{roll, start, statefulset};
-use crate::operations::helm_release::pending;
 use crate::operations::lifecycle::stop;
+use crate::operations::pending_release;
 use crate::profile::Release;
 use crate::rabbitmq::membership::{self, Placement};
 use crate::rabbitmq::{BrokerStatus, pod_of};
@@ -68,7 +68,7 @@ pub(super) fn undo(
     statuses: &[(String, BrokerStatus)],
     timeout: Duration,
 ) -> Result<Plan, Failure> {
-    let mut repairs = Vec::from_iter(pending::clear(live, false)?);
+    let mut repairs = Vec::from_iter(pending_release::clear(live, false)?);
     if !is_being_uninstalled(live) {
         repairs.extend(restore_stateful_set(live));
         repairs.extend(bring_back_stopped_brokers(live, statuses));

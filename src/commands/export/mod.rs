@@ -9,7 +9,7 @@ use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
-use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::live::Live;
 use crate::live::observe::StateQuery;
 use crate::live::preview::render;
@@ -123,11 +123,9 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
         state.is_some() || matches!(args.format, ExportFormat::Argo | ExportFormat::Manifests);
     if is_pinned
         && release.profile.builtin_default(INITIAL_QUEUE_TYPE).is_some()
-        && let Some(set) = with_stateful_sets(&rendering.objects)
-            .iter()
-            .find(|object| object["kind"] == "StatefulSet")
+        && let Some(set) = rendered_stateful_set(&rendering.objects, &release.names.stateful_set)
     {
-        for (key, recorded) in volume_settings::of_stateful_set(set) {
+        for (key, recorded) in volume_settings::of_stateful_set(&set) {
             values[key] = recorded.into();
         }
     }

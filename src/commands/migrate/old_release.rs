@@ -6,24 +6,19 @@ use super::without_profile::{self, LiveSettings};
 use crate::chart::ChartRef;
 use crate::context::Context;
 use crate::definitions::{Definitions, DefinitionsDocument, ImportPurpose};
-use crate::engine::{AdditionalLease, LeaseRequest, Step, lease};
-use crate::error::code::ErrorCode;
-use crate::error::{ErrorKind, Failure, failure_of};
+use crate::engine::{AdditionalLease, LeaseRequest, lease};
 use crate::kube::kubectl::Permission;
 use crate::kube::objects::Service;
 use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, broker_check};
 use crate::live::observe::{StateQuery, require_permissions};
-use crate::live::refusals::require_brokers;
 use crate::live::state::ClusterState;
 use crate::operations::definitions::backup;
 use crate::operations::migration::transfer::ClusterEndpoint;
 use crate::operations::migration::{fetch_inventory, ready_endpoint};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::inventory::ClusterInventory;
-use crate::system::secret::{SecretKind, SecretStore};
-use crate::system::units::count;
-use crate::text::{mqctl, text};
+use crate::system::secret::SecretKind;
 
 /// The permissions that a migration needs for the old release.
 const PERMISSIONS: [Permission; 2] =

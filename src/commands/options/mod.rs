@@ -3,4 +3,5 @@
 
 pub(crate) mod operator;
 pub(crate) mod sampling;
+pub mod upgrade;
 pub(crate) mod watch;

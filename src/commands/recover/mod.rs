@@ -18,7 +18,7 @@ use crate::live::{credentials, discovery, preview};
 use crate::operations::backup::offer;
 use crate::operations::definitions::export_first;
 use crate::operations::deploy::steps::replaced_secrets;
-use crate::operations::helm_release::pending;
+use crate::operations::pending_release;
 use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::operations::recovery::volume_reader;
 use crate::profile::Release;
@@ -324,7 +324,7 @@ fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
     let reply = context.tools.run(&helm::list(&outage.release.target), &SecretStore::default())?;
     outage.state.release = Existence::read(helm::read_list(&reply)?);
 
-    pending::require_no_running_helm(&outage.release, &outage.state, context.now())?;
+    pending_release::require_no_running_helm(&outage.release, &outage.state, context.now())?;
     Ok(())
 }
 

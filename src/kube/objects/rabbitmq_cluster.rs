@@ -58,6 +58,12 @@ pub fn with_stateful_sets(objects: &[Value]) -> Vec<Value> {
     objects.iter().cloned().chain(sets).collect()
 }
 
+/// The StatefulSet with this name among rendered objects, or the one that the operator will create.
+pub(crate) fn rendered_stateful_set(objects: &[Value], set: &str) -> Option<Value> {
+    let is_wanted = |object: &Value| kind(object) == "StatefulSet" && name(object) == set;
+    with_stateful_sets(objects).into_iter().find(is_wanted)
+}
+
 fn stateful_set(cluster: &Value) -> Value {
     let name = name(cluster);
     let spec = &cluster["spec"];

@@ -15,7 +15,7 @@ use super::volumes::{LONGEST_COPY, RESTART_OF_POD, Volumes};
 use crate::context::Context;
 use crate::engine::{Guard, Step};
 use crate::kube::kubectl;
-use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::kube::objects::{Kind, ObjectName};
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
@@ -38,7 +38,7 @@ pub(crate) fn apply(release: &Release, state: &ClusterState, rendered: &[Value])
     let Release { profile, target, names } = release;
     let Some(schedule) = &profile.backup.schedule else { return delete(release, state) };
 
-    let rendered = with_stateful_sets(rendered).into_iter().find(|it| it["kind"] == "StatefulSet");
+    let rendered = rendered_stateful_set(rendered, &names.stateful_set);
     let set = &rendered.or_else(|| state.manifest()).unwrap_or_default();
     let volumes = Volumes { release, state, set };
 

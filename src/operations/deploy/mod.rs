@@ -17,5 +17,6 @@ pub(crate) mod rollout;
 pub(crate) mod scaling;
 pub(crate) mod steps;
 mod summary;
+pub(crate) mod to_version;
 pub(crate) mod upgrade_path;
 mod version_check;

@@ -26,9 +26,8 @@ use crate::operations::brokers::login::{log_in, ready_line};
 use crate::operations::brokers::{roll, start};
 use crate::operations::credentials::{certificate, store};
 use crate::operations::definitions::prune::Pruning;
-use crate::operations::expose;
-use crate::operations::helm_release::pending;
 use crate::operations::profile_file::about;
+use crate::operations::{expose, pending_release};
 use crate::profile::helm::{expected_digest, overrides};
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::BrokerStatus;
@@ -250,7 +249,7 @@ fn change_release(change: &ReleaseChange<'_>) -> Result<Phases, Failure> {
     }
 
     let mut prepare = Vec::new();
-    prepare.extend(pending::clear(change.state, change.removes_brokers())?);
+    prepare.extend(pending_release::clear(change.state, change.removes_brokers())?);
     prepare.extend(store_credentials::store(change));
     prepare.extend(upgrade::before_helm(change)?);
     prepare.extend(replaced_secrets::keep_until_rollout(change));

@@ -12,7 +12,9 @@ use super::planner::{self, Additions};
 use super::release_change::{Operation, OptIns, ReleaseChange};
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{recreate_statefulset, secret_values};
-use super::{network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path};
+use super::{
+    network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path,
+};
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -25,7 +27,10 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, users};
-use crate::live::observe::permissions::{EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS, install_permissions};
+use crate::live::observe::permissions::{
+    EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS,
+    install_permissions,
+};
 use crate::live::observe::{StateQuery, require_can_change, require_permissions_for};
 use crate::live::preview::{chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence, helm_records};
@@ -34,7 +39,7 @@ use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::certificate;
 use crate::operations::definitions::export_first::{self, Export};
 use crate::operations::expose::open_users;
-use crate::operations::helm_release::pending;
+use crate::operations::pending_release;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::tls_login::{self, TlsLogin};
 use crate::system::secret::{MIN_SECRET_LENGTH, SecretStore};
@@ -151,7 +156,7 @@ pub(crate) fn prepare_for(
     if !state.release.is_missing() {
         helm_records::require_usable(&context.tools, release)?;
     }
-    pending::require_no_running_helm(release, &state, context.now())?;
+    pending_release::require_no_running_helm(release, &state, context.now())?;
     if matches!(operation, Some(Operation::Upgrade { .. })) {
         let timeout = context.timeout_or(profile.timeouts.boot);
         if let Some(plan) = upgrade_path::await_rollout(release, &state, timeout) {

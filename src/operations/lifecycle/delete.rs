@@ -21,8 +21,7 @@ use crate::live::state::{ClusterState, helm_records};
 use crate::operations::backup::schedule;
 use crate::operations::brokers::removal;
 use crate::operations::brokers::shutdown::{Shutdown, shut_down};
-use crate::operations::expose;
-use crate::operations::helm_release::pending;
+use crate::operations::{expose, pending_release};
 use crate::profile::{Profile, Release, tls};
 use crate::system::units;
 use crate::text::{Text, mqctl, text};
@@ -171,7 +170,7 @@ pub(crate) fn plan(context: &Context, release: &Release, purge: bool) -> Result<
     if state.release.is_present() {
         helm_records::require_usable(&context.tools, release)?;
     }
-    pending::require_no_running_helm(release, &state, context.now())?;
+    pending_release::require_no_running_helm(release, &state, context.now())?;
 
     let timeout = context.timeout_or(profile.timeouts.boot);
     let mut plan = delete(&state, purge, timeout)?;

@@ -7,7 +7,7 @@ use crate::engine::lease;
 use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::STOP_PERMISSIONS;
 use crate::live::{Live, discovery};
-use crate::operations::helm_release::pending;
+use crate::operations::pending_release;
 use crate::profile::Release;
 
 pub mod delete;
@@ -20,6 +20,6 @@ pub(crate) fn observe(context: &Context, release: &Release) -> Result<Live> {
     discovery::require_stateful_set(release)?;
 
     let live = lease::observe_when_free(context, &StateQuery::new(release, &STOP_PERMISSIONS))?;
-    pending::require_no_running_helm(release, &live, context.now())?;
+    pending_release::require_no_running_helm(release, &live, context.now())?;
     Ok(live)
 }

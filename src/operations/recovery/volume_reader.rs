@@ -17,7 +17,7 @@ use crate::engine::{Plan, Step, Task};
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
 use crate::kube::objects::pod::Pod;
-use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::kube::objects::{self, Kind};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -182,9 +182,7 @@ fn render_stateful_set(context: &Context, request: &ReadRequest<'_>) -> Option<V
         render_chart(&context.tools, &context.cache().ok()?, request.release, request.state)
             .ok()?;
     let name = &request.release.names.stateful_set;
-    let mut set = with_stateful_sets(&yaml::parse_documents(&reply.stdout))
-        .into_iter()
-        .find(|object| object["kind"] == "StatefulSet" && object["metadata"]["name"] == *name)?;
+    let mut set = rendered_stateful_set(&yaml::parse_documents(&reply.stdout), name)?;
 
     let pod = set.pointer_mut("/spec/template/spec")?.as_object_mut()?;
     // The service account was deleted with the release, and the image may not be the one that has

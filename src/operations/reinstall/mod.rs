@@ -12,8 +12,8 @@ use crate::live::state::{ClusterState, helm_records};
 use crate::operations::deploy::phases::DeployPlan;
 use crate::operations::deploy::prepare::{self, Planned};
 use crate::operations::deploy::release_change::{Operation, OptIns};
-use crate::operations::helm_release::pending;
 use crate::operations::lifecycle::delete;
+use crate::operations::pending_release;
 use crate::profile::{Profile, Release};
 
 pub mod rebuild;
@@ -39,7 +39,7 @@ pub(crate) fn fetch_release(context: &Context, release: &Release) -> Result<Live
     if !state.release.is_missing() {
         helm_records::require_usable(&context.tools, release)?;
     }
-    pending::require_no_running_helm(release, &state, context.now())?;
+    pending_release::require_no_running_helm(release, &state, context.now())?;
     Ok(state)
 }
 

@@ -11,7 +11,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::kube::kubectl;
-use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
+use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::kube::objects::{self, Kind, ObjectName, SecretObject};
 use crate::kube::target::Target;
 use crate::live::Live;
@@ -211,13 +211,10 @@ fn own_secrets(release: &Release, local: &SecretStore) -> Result<Vec<ObjectName>
 /// The objects that the profile refers to and that its chart doesn't create. A forged backup can
 /// add no others.
 fn foreign_objects(release: &Release, rendered: &[Value]) -> Vec<ObjectName> {
-    let with_sets = with_stateful_sets(rendered);
-    let set = with_sets.iter().find(|object| {
-        object["kind"] == "StatefulSet" && objects::name(object) == release.names.stateful_set
-    });
+    let set = rendered_stateful_set(rendered, &release.names.stateful_set).unwrap_or_default();
 
     let fields = release.profile.text.fields();
-    let mut names = attachments::referenced(release, &fields, set.unwrap_or(&Value::Null));
+    let mut names = attachments::referenced(release, &fields, &set);
     if let Some(secret) = schedule_secret(release).filter(|secret| !names.contains(secret)) {
         names.push(secret);
     }

@@ -1,5 +1,5 @@
-//! Each source file imports from its own layer and from the layers below it, as `CONTRIBUTING.md`
-//! lists them.
+//! The rules for imports: each layer uses only those below it, each operation only those after it,
+//! and no command uses another one.
 
 use std::path::Path;
 
@@ -7,92 +7,136 @@ use syn::visit::{self, Visit};
 
 use crate::program;
 
-/// Returns the layers from top to bottom, from the first column of the table.
-fn layers() -> Vec<String> {
-    let page =
-        std::fs::read_to_string(Path::new(program::REPOSITORY).join("CONTRIBUTING.md")).unwrap();
-    let (_, table) =
-        page.split_once("\n| layer | ").expect("CONTRIBUTING.md has the table of layers");
-    let rows = table.lines().skip(2).take_while(|line| line.starts_with("| `"));
-    rows.map(|row| {
-        row.split('`').nth(1).unwrap().trim_end_matches('/').trim_end_matches(".rs").to_owned()
-    })
-    .collect()
+/// A module or an item, by its path from the root of the crate.
+type CratePath = Vec<String>;
+
+fn read(file: &str) -> String {
+    std::fs::read_to_string(Path::new(program::REPOSITORY).join(file)).unwrap()
 }
 
-/// The top-level modules that a file imports.
-#[derive(Default)]
-struct Named(Vec<String>);
+/// Collects what one file imports.
+struct Imports {
+    module: CratePath,
+    found: Vec<CratePath>,
+}
 
-impl<'ast> Visit<'ast> for Named {
+impl Imports {
+    /// Ignores paths into other crates and into the module's own children.
+    fn add(&mut self, path: &[String]) {
+        let levels_up = path.iter().take_while(|segment| *segment == "super").count();
+        if levels_up > 0 {
+            let ancestor = &self.module[..self.module.len() - levels_up];
+            self.found.push([ancestor, &path[levels_up..]].concat());
+        } else if path[0] == "crate" {
+            self.found.push(path[1..].to_vec());
+        }
+    }
+
+    fn add_tree(&mut self, prefix: &[String], tree: &syn::UseTree) {
+        let with = |segment: &syn::Ident| [prefix, &[segment.to_string()]].concat();
+        match tree {
+            syn::UseTree::Path(path) => self.add_tree(&with(&path.ident), &path.tree),
+            syn::UseTree::Name(name) => self.add(&with(&name.ident)),
+            syn::UseTree::Rename(rename) => self.add(&with(&rename.ident)),
+            syn::UseTree::Glob(_) => self.add(prefix),
+            syn::UseTree::Group(group) => {
+                group.items.iter().for_each(|tree| self.add_tree(prefix, tree));
+            }
+        }
+    }
+}
+
+impl<'ast> Visit<'ast> for Imports {
     fn visit_item_mod(&mut self, module: &'ast syn::ItemMod) {
         // Tests may use everything.
         if module.ident != "tests" {
+            self.module.push(module.ident.to_string());
             visit::visit_item_mod(self, module);
+            self.module.pop();
         }
     }
 
-    fn visit_use_path(&mut self, path: &'ast syn::UsePath) {
-        match (&*path.tree, path.ident == "crate") {
-            (syn::UseTree::Path(next), true) => self.0.push(next.ident.to_string()),
-            (syn::UseTree::Name(next), true) => self.0.push(next.ident.to_string()),
-            (syn::UseTree::Group(group), true) => {
-                self.0.extend(group.items.iter().filter_map(|item| match item {
-                    syn::UseTree::Path(next) => Some(next.ident.to_string()),
-                    syn::UseTree::Name(next) => Some(next.ident.to_string()),
-                    _ => None,
-                }));
-            }
-            _ => {}
-        }
+    fn visit_item_use(&mut self, item: &'ast syn::ItemUse) {
+        self.add_tree(&[], &item.tree);
     }
 
     fn visit_path(&mut self, path: &'ast syn::Path) {
-        let mut segments = path.segments.iter().map(|segment| segment.ident.to_string());
-        if segments.next().as_deref() == Some("crate") {
-            self.0.extend(segments.next());
-        }
+        self.add(&Vec::from_iter(path.segments.iter().map(|segment| segment.ident.to_string())));
         visit::visit_path(self, path);
     }
 }
 
-/// Checks all files of a layer except tests.
-fn upward_imports(path: &Path, layer: usize, layers: &[String], found: &mut Vec<String>) {
-    let name = path.file_stem().unwrap().to_str().unwrap();
-    if name == "tests" {
-        return;
-    }
-    if path.is_dir() {
-        let entries = std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
-        entries.for_each(|path| upward_imports(&path, layer, layers, found));
-    } else if path.extension().is_some_and(|ending| ending == "rs") {
-        let mut named = Named::default();
-        named.visit_file(&syn::parse_file(&std::fs::read_to_string(path).unwrap()).unwrap());
-        let is_above = |module: &&String| {
-            layers.iter().position(|layer| layer == *module).is_some_and(|at| at < layer)
+/// Every import below `folder`, as the importing module and the path that it names.
+fn imports_in(folder: &Path, parent: &[String]) -> Vec<(CratePath, CratePath)> {
+    let mut all = Vec::new();
+    for entry in std::fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        let module = match path.file_stem().unwrap().to_str().unwrap() {
+            "tests" => continue,
+            "mod" => parent.to_vec(),
+            name => [parent, &[name.to_owned()]].concat(),
         };
-        found.extend(
-            named
-                .0
-                .iter()
-                .filter(is_above)
-                .map(|module| format!("{}: crate::{module}", path.display())),
-        );
+
+        if path.is_dir() {
+            all.extend(imports_in(&path, &module));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let mut imports = Imports { module: module.clone(), found: Vec::new() };
+            imports.visit_file(&syn::parse_file(&std::fs::read_to_string(path).unwrap()).unwrap());
+            all.extend(imports.found.into_iter().map(|imported| (module.clone(), imported)));
+        }
     }
+    all
+}
+
+/// The imports between the children of `parent` that `is_allowed(importer, imported)` rejects.
+fn violations(parent: &[&str], is_allowed: impl Fn(&str, &str) -> bool) -> Vec<String> {
+    let child_of = |path: &CratePath| {
+        let (ancestors, rest) = path.split_at_checked(parent.len())?;
+        if ancestors == parent { rest.first().cloned() } else { None }
+    };
+
+    let mut found = Vec::new();
+    let mut checked = 0;
+    for (module, imported) in imports_in(&Path::new(program::REPOSITORY).join("src"), &[]) {
+        let (Some(from), Some(to)) = (child_of(&module), child_of(&imported)) else { continue };
+        checked += 1;
+        if from != to && !is_allowed(&from, &to) {
+            found.push(format!("{} imports {}", module.join("::"), imported.join("::")));
+        }
+    }
+    assert!(checked > 0, "found no imports in {parent:?}");
+    found
+}
+
+/// Whether both names are listed, in this order.
+fn precedes(list: &[&str], first: &str, second: &str) -> bool {
+    list.iter().skip_while(|name| **name != first).any(|name| *name == second)
+}
+
+fn first_quoted(line: &str) -> &str {
+    line.split('`').nth(1).unwrap().trim_end_matches('/').trim_end_matches(".rs")
 }
 
 #[test]
-fn files_import_only_from_lower_layers() {
-    let (layers, mut found) = (layers(), Vec::new());
-    let mut unlisted = Vec::new();
-    for entry in std::fs::read_dir(Path::new(program::REPOSITORY).join("src")).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
-        match layers.iter().position(|layer| *layer == name) {
-            Some(layer) => upward_imports(&path, layer, &layers, &mut found),
-            None => unlisted.push(name),
-        }
-    }
-    assert_eq!(unlisted, [""; 0], "CONTRIBUTING.md has no row for these");
-    assert_eq!(found, [""; 0]);
+fn layers_import_only_from_lower_layers() {
+    let page = read("CONTRIBUTING.md");
+    let (_, table) = page.split_once("\n| layer | ").expect("CONTRIBUTING.md lists the layers");
+    let rows = table.lines().skip(2).take_while(|line| line.starts_with("| `"));
+    let layers: Vec<&str> = rows.map(first_quoted).collect();
+
+    assert_eq!(violations(&[], |from, to| precedes(&layers, from, to)), [""; 0]);
+}
+
+#[test]
+fn operations_import_only_from_later_operations() {
+    let source = read("src/operations/mod.rs");
+    let rows = source.lines().filter(|line| line.starts_with("//! - `"));
+    let operations: Vec<&str> = rows.map(first_quoted).collect();
+
+    assert_eq!(violations(&["operations"], |from, to| precedes(&operations, from, to)), [""; 0]);
+}
+
+#[test]
+fn no_command_imports_another_command() {
+    assert_eq!(violations(&["commands"], |_, to| to == "options"), [""; 0]);
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::RepositoryArgs;
 use crate::chart::lookup::LookupPolicy;
@@ -13,8 +13,7 @@ use crate::engine::Plan;
 use crate::engine::lost_messages::LostMessages;
 use crate::error::exit_code::ExitCode;
 use crate::helm;
-use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
-use crate::kube::objects::{kind, name};
+use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::live::credentials;
 use crate::live::journal::{self, Rebuild, RestoreStage};
 use crate::live::preview::render::render_chart;
@@ -133,10 +132,9 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
         reinstall::plan_installation(context, release, state, &credentials, replaces_release)?;
     install.outline.notes.lost_messages = lost_messages;
     install.outline.warnings.extend(links);
-    let objects = with_stateful_sets(&yaml::parse_documents(&rendered.stdout));
-    let is_broker_set =
-        |it: &Value| kind(it) == "StatefulSet" && name(it) == release.names.stateful_set;
-    let new_set = objects.into_iter().find(is_broker_set).unwrap_or_else(|| json!({}));
+    let objects = yaml::parse_documents(&rendered.stdout);
+    let new_set =
+        rendered_stateful_set(&objects, &release.names.stateful_set).unwrap_or_else(|| json!({}));
     let mut plan = restore.plan(install, &old, &old_release, &new_set, &note)?;
     if let Some(saved) = &saved_profile {
         saved.add_to(&mut plan)?;

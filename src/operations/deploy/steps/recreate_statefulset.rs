@@ -17,7 +17,7 @@ use crate::live::state::VolumeClaim;
 use crate::operations::brokers::statefulset;
 use crate::operations::deploy::preconditions::drift_input;
 use crate::operations::deploy::release_change::ReleaseChange;
-use crate::operations::helm_release::pending::was_recreating;
+use crate::operations::pending_release::was_recreating;
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::units;

@@ -1,0 +1,63 @@
+//! Plans `upgrade --to`, which also writes the new version into the profile.
+
+use anyhow::Result;
+
+use super::prepare::{self, PreparedPlan};
+use super::release_change::{Operation, OptIns};
+use super::upgrade_path;
+use crate::chart::lookup::LookupPolicy;
+use crate::context::Context;
+use crate::error::{ErrorKind, Failure};
+use crate::live::Live;
+use crate::live::observe::StateQuery;
+use crate::operations::profile_file::edit;
+use crate::profile::{self, Profile};
+use crate::text::Text;
+
+/// Plans the upgrade as if the profile had this version, and adds the step that writes it there.
+pub(crate) fn prepare(
+    name: Option<&str>,
+    version: &str,
+    operation: Option<Operation>,
+    opt_ins: OptIns<'_>,
+    context: &Context,
+) -> Result<PreparedPlan> {
+    let mut release = context.load_with_policy(name, LookupPolicy::Always)?;
+    context.require_tools()?;
+
+    let state = Live::observe(&context.tools, &StateQuery::new(&release, &[]))?;
+    let tag = upgrade_path::target_tag(&release.profile, &state, version)?;
+    let profile_text = set_tag(context, &mut release.profile, &tag)?;
+
+    let local = prepare::read_local_credentials(context, &release.profile)?;
+    let mut prepared = prepare::prepare_for(context, &release, local, operation, opt_ins)?;
+    if !prepared.is_prerequisite
+        && let Some(text) = profile_text
+    {
+        upgrade_path::write_profile_first(&mut prepared.plan, &release.profile, text);
+    }
+    Ok(prepared)
+}
+
+/// Sets the image tag in memory, and returns the new text of the profile's file if the tag changes.
+fn set_tag(context: &Context, profile: &mut Profile, tag: &str) -> Result<Option<String>> {
+    if profile.image.tag == tag {
+        return Ok(None);
+    }
+
+    let merged = &profile.text.0;
+    let preview = edit::preview(context, profile, |old| profile::edit::with_tag(old, merged, tag))?;
+    let Some((edited, text)) = preview else {
+        let path = profile.path.display();
+        let message = format!("mqctl cannot write the image tag `{tag}` to `{path}`");
+        let hint = Text::setting(profile.line_for_tag(tag))
+            .comment("in the profile; then the same command again");
+        return Err(Failure::before_changes(ErrorKind::InvalidProfile, message).hint(hint).into());
+    };
+
+    profile.text = edited.text;
+    profile.image = edited.image;
+    profile.has_version = edited.has_version;
+    profile.warnings = edited.warnings;
+    Ok(Some(text))
+}
