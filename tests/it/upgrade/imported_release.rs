@@ -46,8 +46,8 @@ fn plan_explains_the_change_of_the_secret() {
     test / rabbitmq / prodmq     stable rabbitmq-6.18.2 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
     summary: 1 object changed, 1 object removed; 3 restarts, about 1m30s
 
-      1  keeps     record the profile    a lost file can be restored
-      2  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      1  reads     save the definitions  to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      2  keeps     record the profile    a lost file can be restored
       3  changes   keep Secret prodmq    for pods that restart before the rollout
       4  changes   helm upgrade          1 object changed, 1 object removed
                    ~ StatefulSet/prodmq

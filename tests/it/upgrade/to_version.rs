@@ -72,13 +72,13 @@ fn writes_the_version_to_a_profile_that_inherits_everything() {
 fn shows_all_steps_from_3_10_as_one_plan() {
     let world = with_next_image("3.10.8", "3.11.28");
     let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
-    assert_snapshot!(run.stdout, @"
+    assert_snapshot!(run.stdout, @r"
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
     summary: image 3.10.8-management -> 3.11.28-management; 3 restarts, about 1m30s; then 3.12.14-management with 3 restarts; then 3.13.7-management with 3 restarts; then 4.2.5-management with 3 restarts; then 4.3.6-management with 3 restarts
 
       1  changes   profiles/prodmq.yaml             version: 4.3.6
-      2  changes   Secret prodmq-mqctl-credentials  records the image tag 3.11.28-management; cookie and password unchanged
-      3  reads     save the definitions             to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      2  reads     save the definitions             to ~/home/.local/state/mqctl/prodmq/DATE.json; messages are not included
+      3  changes   Secret prodmq-mqctl-credentials  records the image tag 3.11.28-management; cookie and password unchanged
       4  changes   helm upgrade                     1 object changed
                    ~ StatefulSet/prodmq
                        spec.template.spec.containers[rabbitmq].image: rabbitmq:3.10.8-management -> rabbitmq:3.11.28-management
