@@ -19,6 +19,9 @@ use crate::chart::version::{ALL, NONE, VersionRange, before, between, from};
 const PROBE_NEEDS_BOOT: [VersionRange; 3] =
     [before(8, 6, 0), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
 
+/// The versions whose probes log in, and in which a custom probe takes precedence over the default.
+const REPLACEABLE_LOGIN: VersionRange = from(11, 14, 4);
+
 /// The versions whose probes log in with a shell command that contains the password without quotes.
 const PROBE_LOGS_IN: [VersionRange; 3] =
     [before(7, 4, 4), between((10, 1, 14), (10, 2, 1)), from(11, 14, 4)];
@@ -103,6 +106,22 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
     other_user: None,
 
     overrides: &[
+        DefaultOverride {
+            versions: REPLACEABLE_LOGIN,
+            brokers: ALL,
+            path: &["customLivenessProbe"],
+            value: OverrideValue::Mapping(liveness_probe),
+            unless: Some(&["livenessProbe"]),
+            why: "the default probe logs in, so it kills the brokers after a password change",
+        },
+        DefaultOverride {
+            versions: REPLACEABLE_LOGIN,
+            brokers: ALL,
+            path: &["customReadinessProbe"],
+            value: OverrideValue::Mapping(readiness_probe),
+            unless: Some(&["readinessProbe"]),
+            why: "the default probe logs in, so no pod is ready after a password change",
+        },
         liveness_delay(PROBE_NEEDS_BOOT[0]),
         liveness_delay(PROBE_NEEDS_BOOT[1]),
         liveness_delay(PROBE_NEEDS_BOOT[2]),
@@ -231,6 +250,24 @@ fn defaults(volume: &str) -> Value {
         "auth": {"username": "user"},
         "persistence": {"size": "8Gi", "mountPath": volume},
         "global": {"security": {"allowInsecureImages": false}},
+    })
+}
+
+/// Only asks the Erlang VM, so it also spares a broker that waits for its peers.
+fn liveness_probe() -> Value {
+    json!({
+        "exec": {"command": ["rabbitmq-diagnostics", "-q", "ping"]},
+        "initialDelaySeconds": 120, "periodSeconds": 30, "timeoutSeconds": 20, "failureThreshold": 6,
+    })
+}
+
+/// Like the default probe, it fails until the broker has booted, and during an alarm.
+fn readiness_probe() -> Value {
+    let check =
+        "rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms";
+    json!({
+        "exec": {"command": ["sh", "-c", check]},
+        "initialDelaySeconds": 10, "periodSeconds": 30, "timeoutSeconds": 20,
     })
 }
 

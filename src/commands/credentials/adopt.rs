@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::live::credentials::broker_check::Candidate;
 use crate::live::credentials::{self, pod_secrets};
-use crate::live::observe::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
+use crate::live::observe::permissions::INSTALL_PERMISSIONS;
 use crate::live::observe::require_permissions_for;
 use crate::live::state::ClusterState;
 use crate::operations::credentials::adopt::AdoptionRequest;
@@ -48,11 +48,7 @@ pub(crate) fn run(args: &AdoptArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools()?;
     let local = credentials::local(context, &release.profile)?;
 
-    let mut permissions = INSTALL_PERMISSIONS.to_vec();
-    if args.new_password {
-        permissions.extend(RESTART_PERMISSIONS);
-    }
-    let mut state = read_to_rotate(context, &release, &permissions)?;
+    let mut state = read_to_rotate(context, &release, &INSTALL_PERMISSIONS)?;
     let release = state.release().clone();
     let others = secret_of_chart(context, &release, &state)?;
 

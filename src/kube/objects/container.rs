@@ -206,7 +206,6 @@ impl Resources {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Lifecycle {
-    pub post_start: Option<Probe>,
     pub pre_stop: Option<Probe>,
 }
 

@@ -27,15 +27,6 @@ impl<'a> SecretUse<'a> {
         }
         source.items.iter().map(|item| Self::new(source, Some(&item.key), &item.path)).collect()
     }
-
-    /// Returns the names of the variables or files that contain one of these keys.
-    pub fn names_of(&self, keys: &[&str]) -> Vec<String> {
-        match self.key {
-            Some(key) if keys.contains(&key) => vec![self.name.to_owned()],
-            Some(_) => Vec::new(),
-            None => keys.iter().map(|key| format!("{}{key}", self.name)).collect(),
-        }
-    }
 }
 
 impl Container {

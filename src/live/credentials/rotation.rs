@@ -45,7 +45,6 @@ pub(crate) fn postpone_password_rotation(
     let Some(secret) = &mut state.secret else { return };
     let rotation = UnfinishedRotation::of(secret);
     let Some(next) = secret.remove(SecretKind::NextPassword) else { return };
-    state.journal.operation.take_if(|operation| operation.kind() == OperationKind::RotatePassword);
     state.secret_annotations.rotation.take_if(|kind| *kind == SecretKind::Password);
 
     if rotation == Some(UnfinishedRotation::PodsHaveNewPassword) {

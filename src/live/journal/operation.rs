@@ -19,12 +19,6 @@ pub enum Operation {
         /// The UIDs of the pods from before the restart.
         old_pods: Vec<String>,
     },
-    /// A rotation in which the pods get the new password before the brokers do, because their
-    /// probes log in. In any other rotation, mqctl's Secret shows how far it has come.
-    RotatePodsFirst {
-        /// The UIDs of the pods that were started with the old password.
-        old_pods: Vec<String>,
-    },
     Rebuild(Rebuild),
     /// The rest of a rebuild, once the new cluster has its definitions.
     Rebuilt,
@@ -38,7 +32,6 @@ impl Operation {
     pub fn kind(&self) -> OperationKind {
         match self {
             Self::Restart { .. } => OperationKind::Restart,
-            Self::RotatePodsFirst { .. } => OperationKind::RotatePassword,
             Self::Rebuild(_) => OperationKind::Rebuild,
             Self::Restore(restore) if restore.stage != RestoreStage::Counted => {
                 OperationKind::Restore
@@ -55,10 +48,7 @@ impl Operation {
             Self::Plain(OperationKind::Scale(brokers)) => (1..=MAX_BROKERS).contains(brokers),
             Self::Plain(kind) => !kind.records_itself(),
             Self::Rebuild(rebuild) => rebuild.queue_type.as_deref().is_none_or(is_dns_name),
-            Self::Restart { .. }
-            | Self::RotatePodsFirst { .. }
-            | Self::Rebuilt
-            | Self::Restore(_) => true,
+            Self::Restart { .. } | Self::Rebuilt | Self::Restore(_) => true,
         }
     }
 }

@@ -79,15 +79,9 @@ impl ClusterState {
             journal.migration = None;
         }
 
-        let secrets = &mut self.secret_annotations;
-        let has_new_password = secrets.keys.iter().any(|it| it == NextPassword.secret_key());
+        let secrets = &self.secret_annotations;
         journal.operation = match journal.operation {
             Some(Operation::Plain(OperationKind::Migrate)) if journal.migration.is_none() => None,
-            Some(Operation::RotatePodsFirst { .. }) if !has_new_password => None,
-            Some(Operation::RotatePodsFirst { .. }) => {
-                secrets.rotation = Some(SecretKind::Password);
-                journal.operation
-            }
             // Once the Secret has only one cookie, only the start can still be pending.
             Some(Operation::Plain(
                 OperationKind::RotateCookie | OperationKind::StartWithNewCookie,
@@ -100,15 +94,6 @@ impl ClusterState {
 
         self.stored_journal = self.stored_journal.with_content(journal.clone());
         self.journal = journal;
-    }
-
-    /// The UIDs of the pods that were started with the old password, if a rotation has given the
-    /// new one to the pods first. The Secret then no longer has the old one.
-    pub(crate) fn pods_with_old_password(&self) -> Option<&[String]> {
-        match &self.journal.operation {
-            Some(Operation::RotatePodsFirst { old_pods }) => Some(old_pods),
-            _ => None,
-        }
     }
 
     /// Whether this command has done all its work, and was killed before it released its Lease.

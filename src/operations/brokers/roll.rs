@@ -16,8 +16,6 @@ use crate::live::state::PodState;
 pub(crate) enum Reason {
     /// `mqctl restart`. After an interruption, the broker that restarted last may still be booting.
     Request { is_resumed: bool },
-    /// The probes of the pods log in with a password that changes.
-    NewPassword,
     /// A deploy has changed files that the brokers read only at boot, and leaves this many brokers.
     NewConfiguration { brokers: u32 },
 }
@@ -43,10 +41,6 @@ impl<'a> Roll<'a> {
             Reason::Request { .. } => {
                 guards::require_lasting_data(live, "a restart")?;
                 (live.size(), Some(ReferenceGuard::new(live)))
-            }
-            Reason::NewPassword => {
-                guards::require_lasting_data(live, "a new password")?;
-                (live.size(), Some(ReferenceGuard::for_rotation(live)))
             }
             Reason::NewConfiguration { brokers } => (brokers, None),
         };

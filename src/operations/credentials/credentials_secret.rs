@@ -26,8 +26,6 @@ pub(crate) struct CredentialsSecret<'a> {
     pub(crate) recorded: Option<&'a str>,
     /// The new secret of an unfinished rotation, which is stored beside the current one.
     pub(crate) next: Option<SecretKind>,
-    /// Whether pods that start from now on get the new secret.
-    pub(crate) is_next_in_use: bool,
 }
 
 impl<'a> CredentialsSecret<'a> {
@@ -36,7 +34,7 @@ impl<'a> CredentialsSecret<'a> {
         let tag = state.image_tag().unwrap_or(&release.profile.image.tag);
         // A take-over applies no profile. Its record is empty until the first upgrade.
         let recorded = Some(state.secret_annotations.profile.as_deref().unwrap_or_default());
-        Self { release, tag, recorded, next: None, is_next_in_use: false }
+        Self { release, tag, recorded, next: None }
     }
 
     pub(crate) fn write(&self, detail: impl Into<String>) -> Step {
@@ -87,10 +85,9 @@ impl<'a> CredentialsSecret<'a> {
             .iter()
             .filter_map(|(key, field)| Some((key.as_str(), field.secret()?)));
         for (key, kind) in KEYS.into_iter().chain(next).chain(of_chart) {
-            let gets_new_secret = self.is_next_in_use && self.next == Some(kind.next());
             parts.extend([
                 StdinPart::Text(format!(r#","{key}":""#)),
-                StdinPart::Secret(if gets_new_secret { kind.next() } else { kind }),
+                StdinPart::Secret(kind),
                 StdinPart::Text("\"".to_owned()),
             ]);
         }

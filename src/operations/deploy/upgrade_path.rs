@@ -283,8 +283,7 @@ fn enable_flags(change: &ReleaseChange<'_>, series: Series) -> Step {
 fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let Release { profile, target, names } = release;
     let tag = &profile.image.tag;
-    let secret =
-        CredentialsSecret { release, tag, recorded: None, next: None, is_next_in_use: false };
+    let secret = CredentialsSecret { release, tag, recorded: None, next: None };
     let values = profile.values_for_stdin(&chart_values(profile, change.state));
     let detail = format!("image {tag}; restarts {}", units::count(profile.replicas, "broker"));
 

@@ -195,17 +195,6 @@ impl Profile {
         }
         self.chart.custom().map_or(&[], |custom| &custom.names.secret_keys)
     }
-
-    /// The keys under which a Secret may contain the password.
-    pub(crate) fn password_keys(&self) -> Vec<&str> {
-        self.secret_keys()
-            .iter()
-            .filter_map(|(key, field)| Some((key.as_str(), field.secret()?)))
-            .chain(secret::KEYS)
-            .filter(|(_, kind)| *kind == SecretKind::Password)
-            .map(|(key, _)| key)
-            .collect()
-    }
 }
 
 /// The values that Helm passes to the chart.

@@ -80,16 +80,28 @@ impl Profile {
         }
 
         let broker = Version::parse(&self.image.tag);
+        // An override replaces the value that `unless` names, so later rows needn't tune that one.
+        let mut replaced: Vec<Path> = Vec::new();
         for row in family.table().overrides {
             if row.versions.contains(version)
+                && !replaced.iter().any(|path| row.path.starts_with(path))
                 && broker.is_none_or(|broker| row.brokers.contains(broker))
                 && !is_set_by_profile(self, chart, row.path)
                 && !row.unless.is_some_and(|path| is_set_by_profile(self, chart, path))
             {
                 overrides.push(Override { path: row.path, value: row.value.value(), why: row.why });
+                replaced.extend(row.unless);
             }
         }
         overrides
+    }
+
+    /// Whether an upgrade replaces both probes of the chart with ones that don't log in.
+    pub(crate) fn replaces_login_probes(&self) -> bool {
+        let overrides = self.overrides(None);
+        ["customLivenessProbe", "customReadinessProbe"]
+            .iter()
+            .all(|key| overrides.iter().any(|entry| entry.path == [*key]))
     }
 
     /// Why all pods should be created at once, unless the profile itself sets the policy.

@@ -148,14 +148,18 @@ fn passes_values_under_the_keys_of_each_family_without_secrets() {
             "global": {"storageClass": class},
         })
     );
+    let mut bitnami = profile_of(ChartFamily::Bitnami, ALL_FIELDS).chart_values();
+    for probe in ["customLivenessProbe", "customReadinessProbe"] {
+        let probe = bitnami.as_object_mut().unwrap().remove(probe).unwrap();
+        assert!(probe["exec"].to_string().contains("rabbitmq-diagnostics"), "{probe}");
+    }
     assert_eq!(
-        profile_of(ChartFamily::Bitnami, ALL_FIELDS).chart_values(),
+        bitnami,
         json!({
             "image": image,
             "replicaCount": 5,
             "resources": {},
             "persistence": volume,
-            "livenessProbe": late_probe,
             "auth": {
                 "username": "shop",
                 "existingPasswordSecret": OWN,
@@ -219,10 +223,10 @@ fn extends_probes_that_would_kill_a_waiting_broker() {
     let delay = |version| {
         value(&of_version(ChartFamily::Bitnami, version, ""), "livenessProbe.initialDelaySeconds")
     };
-    for version in ["7.0.0", "8.5.3", "10.1.14", "10.2.0", "11.14.4", "16.0.16"] {
+    for version in ["7.0.0", "8.5.3", "10.1.14", "10.2.0"] {
         assert_eq!(delay(version), 600, "{version}");
     }
-    for version in ["8.6.0", "9.1.4", "10.1.13", "10.2.1", "11.14.3"] {
+    for version in ["8.6.0", "9.1.4", "10.1.13", "10.2.1", "11.14.3", "16.0.16"] {
         assert_eq!(delay(version), Value::Null, "{version} only asks for the VM");
     }
 }

@@ -72,5 +72,7 @@ podSecurityContext: {fsGroup: 999}
 containerSecurityContext: {runAsUser: 999, runAsNonRoot: true}
 livenessProbe: {enabled: true, initialDelaySeconds: 120, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 6}
 readinessProbe: {enabled: true, initialDelaySeconds: 10, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 3}
+customLivenessProbe: {}
+customReadinessProbe: {}
 # From 9.0.0.
 startupProbe: {enabled: false, initialDelaySeconds: 10, periodSeconds: 30, timeoutSeconds: 20, failureThreshold: 3}

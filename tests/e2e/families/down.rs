@@ -1,11 +1,10 @@
-//! All brokers are down while the release is not yet, or not any more, as the profile describes it.
+//! All brokers are down while the release is not yet as the profile describes it.
 
 use super::plain_helm::{self, PASSWORD, assert_hidden};
 use crate::harness::environment::Helm;
 use crate::harness::family::Family;
-use crate::harness::kills::kill_after;
-use crate::harness::messages::{drain, with_messages};
-use crate::harness::outage::{AUTO, deadlock};
+use crate::harness::messages::drain;
+use crate::harness::outage::deadlock;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
@@ -14,9 +13,6 @@ pub(super) fn tests() -> Vec<Test> {
     vec![
         Setup::family(Family::Stable, Helm::Four, 2)
             .test("down before the take-over: stable", down)
-            .long(),
-        Setup::family(Family::Stable, Helm::Three, 2)
-            .test("down during a rotation: stable", |world| down_during_rotation(world))
             .long(),
     ]
 }
@@ -57,17 +53,4 @@ fn down(world: &mut World) {
     assert_eq!(world.profile["values"]["podManagementPolicy"], "Parallel");
     world.mqctl(&["upgrade", NAME, "--yes", "--recreate-statefulset"]).expect(0);
     world.mqctl(&["credentials", "show", NAME]).expect(0);
-}
-
-/// The pods come back with the new password, which their probes use, while the volumes have the old
-/// one.
-fn down_during_rotation(world: &World) {
-    let rotate = ["credentials", "rotate", NAME, "--yes"];
-    with_messages(world);
-    kill_after(world, &rotate, "stored in the Secret");
-    deadlock(world, &[&["mq-0"], &["mq-1"]]);
-
-    world.mqctl(&AUTO).expect(0).assert_stderr(&["a rotation of the password is unfinished"]);
-    world.mqctl(&rotate).expect(0);
-    drain(world, world.credentials().agree().password());
 }

@@ -1,7 +1,6 @@
 //! One journey for each family: plain Helm, the take-over, an upgrade, a new password, a new Erlang
 //! cookie, delete, install. All messages exist at its end.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::plain_helm::{self, PASSWORD, assert_hidden};
@@ -10,9 +9,9 @@ use crate::harness::environment::Helm;
 use crate::harness::family::Family;
 use crate::harness::kills::STEP;
 use crate::harness::messages::drain;
-use crate::harness::outage::{BOOT, PODS, ready};
+use crate::harness::outage::{BOOT, ready};
 use crate::harness::runner::Test;
-use crate::harness::running::{Running, polled};
+use crate::harness::running::polled;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 
@@ -140,26 +139,22 @@ fn assert_all_replaced(before: &[(String, String, u64)], after: &[(String, Strin
 /// Checks that no probe fails afterwards, and returns the new password.
 fn rotate_password(world: &World, family: Family) -> String {
     let before = world.namespace.pods();
-    let watched = Watched::start(world);
-    let rotated = world.mqctl(&["credentials", "rotate", NAME, "--yes"]).expect(0);
+    let rotate = ["credentials", "rotate", NAME, "--yes"];
+    if family == Family::Stable {
+        // Its probes log in, and no value can replace them.
+        world.mqctl(&rotate).expect(78);
+        world.delete();
+        world.mqctl(&rotate).expect(0);
+        world.install();
+    } else {
+        world.mqctl(&rotate).expect(0);
+        assert_eq!(world.namespace.pods(), before, "no pod was changed");
+    }
 
     let is_unready = polled(PROBED, Duration::from_secs(5), &mut || {
         !world.namespace.list("pods").iter().all(ready)
     });
     assert!(!is_unready, "a probe has failed: {:?}", world.namespace.pods());
-    watched.assert_one_at_a_time();
-
-    let after = world.namespace.pods();
-    if family.restarts_for_a_password() {
-        assert_all_replaced(&before, &after);
-        assert!(
-            after.iter().all(|(_, _, restarts)| *restarts == 0),
-            "a probe has killed a container: {after:?}"
-        );
-        rotated.assert_stderr(&["restarted"]);
-    } else {
-        assert_eq!(after, before, "no pod was changed");
-    }
 
     let password = world.credentials().agree().password().to_owned();
     let can_log_in = |password| {
@@ -183,39 +178,4 @@ fn rotate_cookie(world: &World, family: Family) {
     rotated.expect(0);
     assert_ne!(world.credentials().agree(), before);
     world.mqctl(&["credentials", "show", NAME]).expect(0);
-}
-
-/// The state of each pod after every change.
-struct Watched(Running);
-
-/// Name, UID, deletion timestamp, ready, running.
-const LINE: &str = concat!(
-    "jsonpath={.metadata.name}|{.metadata.uid}|{.metadata.deletionTimestamp}|",
-    r#"{.status.containerStatuses[0].ready}|{.status.containerStatuses[0].state.running.startedAt}{"\n"}"#
-);
-
-impl Watched {
-    fn start(world: &World) -> Self {
-        Self(Running::start(
-            &mut world.namespace.command(&["get", "pods", "--watch", "--output", LINE]),
-        ))
-    }
-
-    /// Checks that at most one of three brokers is down at any time, and that at least one serves
-    /// clients.
-    #[track_caller]
-    fn assert_one_at_a_time(self) {
-        self.0.signal("TERM");
-        let seen = self.0.wait(Duration::from_secs(20)).stdout;
-        let mut now: BTreeMap<&str, [bool; 2]> = BTreeMap::new();
-        for line in seen.lines() {
-            let fields: Vec<&str> = line.split('|').collect();
-            let [name, _, ends, ready, runs] = fields[..] else { panic!("{line}") };
-            now.insert(name, [!runs.is_empty() && ends.is_empty(), ready == "true"]);
-            if now.len() == PODS.len() {
-                let count = |what: usize| now.values().filter(|pod| pod[what]).count();
-                assert!(count(0) + 1 >= PODS.len() && count(1) > 0, "at `{line}` in\n{seen}");
-            }
-        }
-    }
 }

@@ -96,11 +96,6 @@ impl Family {
         older
     }
 
-    /// Returns whether the probes read the password from an environment variable.
-    pub(crate) fn restarts_for_a_password(self) -> bool {
-        matches!(self, Self::Stable | Self::Custom)
-    }
-
     /// Returns the values for the chart that the suite runs.
     pub(crate) fn values(self) -> Value {
         let mut values = self.look_alike_values();
@@ -140,12 +135,19 @@ impl Family {
             }
             Self::Custom => return custom_values(),
         }
+        if self == Self::Bitnami {
+            // With its own settings for a probe, a profile would keep the one that logs in.
+            values.as_object_mut().expect("a mapping").remove("readinessProbe");
+        }
         values
     }
 
     /// Makes a public chart use the images that the nodes have, and gives its probes time on a busy
     /// machine.
     fn fit_test_cluster(self, values: &mut Value) {
+        if self == Self::Bitnami {
+            return;
+        }
         values["readinessProbe"]["timeoutSeconds"] = json!(30);
         values["livenessProbe"] =
             json!({"initialDelaySeconds": 300, "periodSeconds": 60, "timeoutSeconds": 30});

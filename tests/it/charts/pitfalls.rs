@@ -185,10 +185,6 @@ fn each_revision_has_all_values_and_no_secret() {
 fn rotates_without_helm() {
     for (family, ..) in FAMILIES {
         let world = installed(family);
-        world.object(
-            "statefulset.prodmq",
-            &crate::credentials::rotate_login_probes::set_with("prodmq-mqctl-credentials"),
-        );
         let run = world.run(&["credentials", "rotate", "prodmq", "--yes"]).assert_exit(0);
         assert!(run.plan_changes().iter().all(|call| call.program == "kubectl"), "{family}: {run}");
         let old = format!("\"rabbitmq-password\":\"{}\"", base64(PASSWORD));

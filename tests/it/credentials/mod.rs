@@ -12,6 +12,6 @@ mod linked_file;
 mod manual_password;
 mod retired;
 mod rotate;
-pub mod rotate_login_probes;
+mod rotate_login_probes;
 mod show;
 mod users;

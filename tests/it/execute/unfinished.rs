@@ -126,9 +126,8 @@ fn follow_next_step(world: &World, abandoned: &Transcript) {
 
 #[test]
 fn both_ways_out_work_after_each_kill() {
-    let with_login_probes: Case = (ROTATE, crate::credentials::rotate_login_probes::with_bitnami);
     std::thread::scope(|scope| {
-        for case in CASES.into_iter().chain([with_login_probes]) {
+        for case in CASES {
             scope.spawn(move || assert_ways_out(case));
         }
     });

@@ -118,8 +118,6 @@ fn with_arguments() -> Vec<Row> {
         Row::new(Changes, "abandon prodmq").given(locked),
         Row::new(Changes, "expose prodmq --type NodePort").given(reachable),
         Row::new(Changes, "credentials rotate prodmq"),
-        Row::new(Changes, "credentials rotate prodmq")
-            .given(credentials::rotate_login_probes::with_bitnami),
         Row::new(Changes, "credentials rotate prodmq --cookie"),
         Row::new(Changes, "credentials adopt prodmq").given(without_secret),
         Row::new(Changes, "definitions import prodmq --file profiles/definitions.json")

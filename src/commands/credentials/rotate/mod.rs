@@ -13,8 +13,8 @@ mod user;
 
 /// Change the password or the Erlang cookie
 ///
-/// Changes the password while the brokers run. Open connections stay open. If the probes of the
-/// chart log in with the password, the brokers may restart one by one. With --cookie, all brokers
+/// Changes the password while the brokers run. Open connections stay open. If their probes log
+/// in with the password, mqctl refuses and shows what to do instead. With --cookie, all brokers
 /// stop and start again, and clients are disconnected.
 ///
 /// mqctl generates the new secret, or uses the one in the profile if it differs from the cluster.

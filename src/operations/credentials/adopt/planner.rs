@@ -43,7 +43,7 @@ impl AdoptionInput<'_> {
 /// Plans an adoption, or the rest of an interrupted one.
 ///
 /// # Errors
-/// The pods would have to restart for a new password, and would lose their data.
+/// A new password is needed, but the probes log in with the old one.
 pub fn adopt(input: &AdoptionInput<'_>) -> Result<Plan, Failure> {
     let mut steps = Vec::new();
     steps.extend(retire_superseded(input));

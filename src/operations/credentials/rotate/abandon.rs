@@ -3,9 +3,9 @@
 
 use anyhow::Result;
 
+use super::dependents;
 use super::planner::{self, RotationInput};
 use super::rotation::{self, NewSecretSource};
-use super::{dependents, has_running_broker};
 use crate::context::Context;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
@@ -26,16 +26,7 @@ pub(crate) fn run(context: &Context, name: Option<&str>, live: &Live) -> Result<
     let release = &context.load(name)?;
     let kind = live.secret_annotations.rotation.unwrap_or(SecretKind::Password);
 
-    let (mut plan, mut secrets) = if live.pods_with_old_password().is_some() {
-        let (mut plan, secrets) =
-            crate::operations::credentials::rotate::prepare(context, release, kind)?;
-        let warning = "the old password is already gone, so this finishes the rotation instead";
-        plan.warnings.push(warning.into());
-        (plan, secrets)
-    } else {
-        prepare(context, release, kind)?
-    };
-
+    let (mut plan, mut secrets) = prepare(context, release, kind)?;
     plan.command = "abandon";
     context.run_plan(&plan.abandoning(), &mut secrets)
 }
@@ -50,7 +41,7 @@ fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Pl
     let mut cluster = state.secret.take().unwrap_or_default();
     require_old_secret_in_source(&local, &cluster, kind)?;
     cluster.use_current_as_next(kind);
-    let has_broker = has_running_broker(release, &state);
+    let has_broker = state.ready().next().is_some();
     let source = rotation::prepare(&mut local, cluster, kind, has_broker)?;
 
     let has_source = matches!(local.origin(kind), CredentialOrigin::Profile(_));

@@ -5,8 +5,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use super::dependent_steps::Dependents;
-use super::planner::{RotationInput, probe_login};
-use super::probe_login::PasswordDelivery;
+use super::planner::RotationInput;
 use super::rotation::NewSecretSource;
 use crate::context::Context;
 use crate::engine::Plan;
@@ -15,7 +14,6 @@ use crate::error::{self, ErrorKind, Failure};
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
 use crate::kube::op::Op;
 use crate::live::preview::render::chart_values;
-use crate::live::state::ClusterState;
 use crate::live::{Live, preview};
 use crate::operations::credentials::copies;
 use crate::profile::{Profile, Release};
@@ -41,8 +39,17 @@ pub(crate) fn add(
     // Without a running broker, the next installation renders the new password.
     let is_in_values =
         source != NewSecretSource::NotYetApplied && refers_to(&release.profile, secrets, kind);
-    if is_in_values {
-        require_no_early_restart(release, state, kind)?;
+    if is_in_values && kind == SecretKind::ErlangCookie {
+        // The pods restart before Helm could render the new cookie.
+        let message = format!(
+            "the values of the profile contain the {kind}, so the restarts of a rotation could \
+             restore the old one"
+        );
+        let hint = format!(
+            "remove `{}` from the values and upgrade; then run the same command again",
+            reference(kind.key())
+        );
+        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
     }
     if kind != SecretKind::Password {
         return Ok(());
@@ -102,30 +109,6 @@ fn refers_to(profile: &Profile, secrets: &SecretStore, kind: SecretKind) -> bool
         name == kind.key()
             || secrets.values.reveal(name).is_some_and(|value| value.contains(&reference))
     })
-}
-
-/// Refuses a rotation that restarts pods before Helm has rendered the new secret. They would
-/// restore the old one.
-fn require_no_early_restart(
-    release: &Release,
-    state: &ClusterState,
-    kind: SecretKind,
-) -> Result<(), Failure> {
-    let probes_need_restart = probe_login(release, state)
-        .is_some_and(|login| login.delivery == PasswordDelivery::Variable);
-    if kind == SecretKind::Password && !probes_need_restart {
-        return Ok(());
-    }
-
-    let message = format!(
-        "the values of the profile contain the {kind}, so the restarts of a rotation could \
-         restore the old one"
-    );
-    let hint = format!(
-        "remove `{}` from the values and upgrade; then run the same command again",
-        reference(kind.key())
-    );
-    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
 }
 
 /// Returns the Helm upgrade, after checking that it changes nothing but the password.

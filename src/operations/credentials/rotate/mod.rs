@@ -13,21 +13,18 @@ use crate::live::observe::require_permissions_for;
 use crate::live::refusals;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
-use crate::rabbitmq;
-use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::system::secrets_file;
-use crate::text::{Text, mqctl, text};
-use planner::{RotationInput, probe_login, rotate};
-use probe_login::PasswordDelivery;
+use crate::text::mqctl;
+use planner::{RotationInput, rotate};
 use rotation::NewSecretSource;
 
 pub(crate) mod abandon;
 mod dependent_steps;
 pub(crate) mod dependents;
 pub mod planner;
-pub(crate) mod probe_login;
+mod probe_login;
 pub(crate) mod rotation;
-mod with_probe_login;
 
 /// Plans a rotation, or the rest of an interrupted one, and returns the secrets that it needs.
 pub(crate) fn prepare(
@@ -46,9 +43,6 @@ pub(crate) fn prepare(
     let permissions = [&INSTALL_PERMISSIONS[..], &RESTART_PERMISSIONS].concat();
     let mut state = read_to_rotate(context, release, &permissions)?;
     let release = state.release().clone();
-    if kind == SecretKind::Password {
-        require_password_from_secret(&release, &state)?;
-    }
     require_no_secrets_as_values(profile)?;
     if kind == SecretKind::ErlangCookie {
         require_no_pending_password(profile, &state)?;
@@ -60,21 +54,22 @@ pub(crate) fn prepare(
     if !is_resumed {
         outdated::require_current(profile, &local.secrets, &state)?;
     }
+    let is_uninstalled = state.release.is_missing() && state.stateful_set.is_none();
+    let is_offline = is_uninstalled && state.secret.is_some() && kind == SecretKind::Password;
     let cluster = state.secret.take().unwrap_or_default();
-    let source =
-        rotation::prepare(&mut local, cluster, kind, has_running_broker(&release, &state))?;
+    let mut source = rotation::prepare(&mut local, cluster, kind, state.ready().next().is_some())?;
     require_accepted_by_chart(profile, &local)?;
 
-    // Check that the brokers can take it now.
+    // The brokers of a deleted release get a new password from the next installation.
+    if is_offline {
+        if source == NewSecretSource::Generated {
+            local.secrets.insert(kind.next(), Secret::generate()?);
+        }
+        source = NewSecretSource::NotYetApplied;
+    }
     let waits_for_boot = source == NewSecretSource::NotYetApplied;
     if !waits_for_boot {
         require_running(&release, &state, kind)?;
-        if kind == SecretKind::Password {
-            require_restartable(&release, &state, source)?;
-            if source != NewSecretSource::Resumed {
-                require_booted_broker(context, &release, &state)?;
-            }
-        }
     }
 
     let file = match local.origin(kind) {
@@ -103,6 +98,10 @@ pub(crate) fn prepare(
     let mut plan = rotate(&input)?;
     dependents::add(context, &input, &mut plan, &mut local.secrets)?;
     require_permissions_for(plan.ops(), &state, target)?;
+    if is_offline {
+        // Pods must start with the new password, and no broker will be asked with the old one.
+        drop(local.secrets.remove(kind));
+    }
     Ok((plan, local.secrets))
 }
 
@@ -136,25 +135,6 @@ fn require_no_pending_password(profile: &Profile, state: &ClusterState) -> Resul
     Err(refusals::refusal(ErrorCode::Unfinished, &message).hint(install))
 }
 
-/// Refuses a new password if the pods set the old one again at each start. Such a chart takes the
-/// password from its own objects, unless the pods use mqctl's Secret.
-fn require_password_from_secret(release: &Release, state: &ClusterState) -> Result<()> {
-    let secret = &release.names.secret;
-    let Some(set) = &state.stateful_set else { return Ok(()) };
-    if !probe_login::sets_password(set.pod_spec()) || set.pod_spec().uses_secret(secret) {
-        return Ok(());
-    }
-
-    let message = format!(
-        "the pods of `{}` set the password at each start, but not from Secret `{secret}`: the \
-         next start would restore the old password",
-        release.name()
-    );
-    let hint = "change the password in the values of the chart, or give the chart a value for an \
-                existing Secret: `chart.custom.keys.passwordSecret`";
-    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
-}
-
 /// Refuses a chart that takes secrets as values: it stores them in its own objects, which a
 /// rotation does not change.
 fn require_no_secrets_as_values(profile: &Profile) -> Result<()> {
@@ -167,13 +147,6 @@ fn require_no_secrets_as_values(profile: &Profile) -> Result<()> {
     let hint = "name the values of an existing Secret under `chart.custom.keys`: passwordSecret, \
                 cookieSecret";
     Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
-}
-
-/// If the probes log in with the password, running pods may not be ready during a rotation, and a
-/// pod may be missing for a moment.
-pub(crate) fn has_running_broker(release: &Release, state: &ClusterState) -> bool {
-    let has_replicas = state.stateful_set.as_ref().is_some_and(|set| set.replicas > 0);
-    state.ready().next().is_some() || (has_replicas && probe_login(release, state).is_some())
 }
 
 /// Refuses a new password that the chart would change at the next start of a pod.
@@ -201,99 +174,11 @@ fn require_running(release: &Release, state: &ClusterState, kind: SecretKind) ->
         refusals::require_brokers(profile, state)?;
     }
 
-    if state.stateful_set.is_none() {
-        return Err(no_ready_broker(profile, kind).hint(mqctl!["install", profile.name]).into());
-    }
-    if !is_cookie && !has_running_broker(release, state) {
-        return Err(no_ready_broker(profile, kind).hint(mqctl!["doctor", profile.name]).into());
-    }
-    Ok(())
-}
-
-/// Refuses to begin a rotation during an outage, because it could not finish. A pod that is not
-/// ready proves no outage if its probes log in, so mqctl asks the brokers.
-fn require_booted_broker(context: &Context, release: &Release, state: &ClusterState) -> Result<()> {
-    if state.ready().next().is_some() {
-        return Ok(());
-    }
-
-    let Release { profile, target, .. } = release;
-    let no_secrets = SecretStore::default();
-    let queries = rabbitmq::StatusQuery::default().commands(
-        target,
-        state.running(),
-        &profile.credentials.username,
-        &no_secrets,
-    );
-    for reply in context.tools.run_all(&queries, &no_secrets) {
-        if rabbitmq::read(&reply?).is_ok_and(|status| status.running == Some(true)) {
-            return Ok(());
-        }
-    }
-
-    Err(no_ready_broker(profile, SecretKind::Password).hint(mqctl!["doctor", profile.name]).into())
-}
-
-fn no_ready_broker(profile: &Profile, kind: SecretKind) -> Failure {
+    let hint = match state.stateful_set {
+        None => mqctl!["install", profile.name],
+        Some(_) if !is_cookie && state.ready().next().is_none() => mqctl!["doctor", profile.name],
+        Some(_) => return Ok(()),
+    };
     let message = format!("no broker of `{}` is ready to change the {kind}", profile.release);
-    Failure::before_changes(ErrorKind::Mismatch, message)
-}
-
-/// Checks that the pods can restart one after the other, if their probes log in with the password.
-/// They must get the new password from mqctl's Secret.
-fn require_restartable(
-    release: &Release,
-    state: &ClusterState,
-    source: NewSecretSource,
-) -> Result<()> {
-    let Release { profile, names, .. } = release;
-    let Some(login) = probe_login(release, state) else { return Ok(()) };
-    let upgrade = mqctl!["upgrade", profile.name];
-
-    if login.secret != names.secret {
-        let message = format!(
-            "the probes of `{}` log in with a password that is not from Secret `{}`",
-            profile.release, names.secret
-        );
-        let hint =
-            upgrade.comment("lets the pods use this Secret; then run the same command again");
-        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
-    }
-
-    let begins_restarts = login.delivery == PasswordDelivery::Variable
-        && matches!(source, NewSecretSource::Generated | NewSecretSource::Profile);
-    if !begins_restarts {
-        return Ok(());
-    }
-
-    if sets_password_at_start(state, &names.container) {
-        let message = "the containers set the password of the broker when they start: after the \
-                       first restart, the probes of all other pods would fail";
-        let setting = Text::setting("values: {auth: {updatePassword: false}}");
-        let hint = text![setting.comment("in the profile; then: "), upgrade];
-        return Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into());
-    }
-
-    let ready: Vec<&str> = state.ready().collect();
-    if !ready.is_empty()
-        && let Some(pod) = names.pods.iter().find(|pod| !ready.contains(&pod.as_str()))
-    {
-        let message = format!(
-            "`{pod}` is not ready: a new password restarts one broker after the other and needs \
-             all others"
-        );
-        return Err(Failure::before_changes(ErrorKind::Mismatch, message)
-            .hint(mqctl!["status", profile.name])
-            .code(ErrorCode::NotWhole)
-            .into());
-    }
-    Ok(())
-}
-
-/// Returns whether the container sets the broker's password when it starts. The first pod that
-/// restarts would then change it before the probes of the other pods have the new one.
-/// Source: bitnami/rabbitmq 15.1.0, `auth.updatePassword`.
-fn sets_password_at_start(state: &ClusterState, container: &str) -> bool {
-    state.pod_spec().and_then(|pod| pod.container(container)?.variable("RABBITMQ_UPDATE_PASSWORD"))
-        == Some("yes")
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }

@@ -6,9 +6,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::probe_login::{self, PasswordDelivery, ProbeLogin};
+use super::probe_login;
 use super::rotation::NewSecretSource;
-use super::with_probe_login;
 use crate::engine::{Action, Condition, Impact, LocalChange, Plan, Step, StepId};
 use crate::error::Failure;
 use crate::kube::op::Op;
@@ -50,7 +49,7 @@ pub struct RotationInput<'a> {
 /// Plans a rotation, or the rest of an interrupted one.
 ///
 /// # Errors
-/// Brokers would have to stop, and would lose their data.
+/// Brokers would have to stop and would lose their data, or their probes log in.
 pub fn rotate(input: &RotationInput<'_>) -> Result<Plan, Failure> {
     let RotationInput { release, state, kind, source, .. } = *input;
     let name = &release.profile.name;
@@ -69,35 +68,19 @@ pub fn rotate(input: &RotationInput<'_>) -> Result<Plan, Failure> {
         text![format!("the {kind} is rotated.     "), show]
     };
 
+    let mut summary = format!("a new {kind}");
+    if kind == SecretKind::ErlangCookie {
+        summary.push_str("; requires a full shutdown of all brokers");
+    }
     Ok(Plan {
-        summary: format!("a new {kind}{}", effect_on_pods(input)),
+        summary,
         next_steps: vec![next_step],
         timeout: input.timeout,
         ..Plan::new("credentials rotate", release, state, steps)
     })
 }
 
-/// The end of the summary.
-fn effect_on_pods(input: &RotationInput<'_>) -> &'static str {
-    if input.kind == SecretKind::ErlangCookie {
-        return "; requires a full shutdown of all brokers";
-    }
-    if input.source == NewSecretSource::NotYetApplied {
-        return "";
-    }
-
-    match probe_password(input) {
-        Some(PasswordDelivery::Variable) => {
-            "; pods restart one by one, because their probes log in"
-        }
-        Some(PasswordDelivery::File(_)) => {
-            "; pods keep running, and their probes read it from a file"
-        }
-        None => "",
-    }
-}
-
-/// Returns the steps that finish an interrupted rotation of the password while no broker runs.
+/// Returns the steps that rotate the password while no broker runs.
 pub(super) fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {
     let mut write =
         secret_with_both(input).write("new password; the brokers get it after they have booted");
@@ -105,12 +88,9 @@ pub(super) fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {
     vec![write, activate(input)]
 }
 
-/// Returns the steps for a new password while the brokers run. The brokers get it first, unless the
-/// pods' probes log in with the password and would fail.
+/// Returns the steps for a new password while the brokers run.
 pub(crate) fn new_password(input: &RotationInput<'_>) -> Result<Vec<Step>, Failure> {
-    if let Some(delivery) = probe_password(input) {
-        return with_probe_login::new_password(input, &delivery);
-    }
+    probe_login::require_none(input.state)?;
 
     let Release { profile, target, .. } = input.release;
     let (change, step) = change_password(target, input.state, &profile.credentials.username);
@@ -133,65 +113,34 @@ fn new_cookie(input: &RotationInput<'_>) -> Result<Vec<Step>, Failure> {
     Ok(steps)
 }
 
-/// Returns which password the pods' probes log in with, if they log in.
-pub(crate) fn probe_login(release: &Release, state: &ClusterState) -> Option<ProbeLogin> {
-    let keys = release.profile.password_keys();
-    probe_login::find_probe_login(
-        state.pod_spec()?,
-        &release.names.container,
-        &keys,
-        &release.names.secret,
-    )
-}
-
-/// Returns how the pods get the password for their probes, if it comes from mqctl's Secret.
-fn probe_password(input: &RotationInput<'_>) -> Option<PasswordDelivery> {
-    let login = probe_login(input.release, input.state)?;
-    (login.secret == input.release.names.secret).then_some(login.delivery)
-}
-
 /// Returns the step that stores the new secret beside the old one. `None` if an earlier run has
 /// done that.
 fn store_next(input: &RotationInput<'_>) -> Option<Step> {
     if matches!(input.source, NewSecretSource::Resumed | NewSecretSource::NotYetApplied) {
         return None;
     }
-    let effect = "stored beside the old one until all brokers use it";
-    Some(store_new_secret(input, &secret_with_both(input), effect))
-}
 
-/// mqctl's Secret with the new secret beside the old one.
-pub(super) fn secret_with_both<'a>(input: &RotationInput<'a>) -> CredentialsSecret<'a> {
-    CredentialsSecret {
-        next: Some(input.kind.next()),
-        ..CredentialsSecret::new(input.release, input.state)
-    }
-}
-
-/// Returns the step that generates the new secret if necessary, and then writes `secret`.
-pub(super) fn store_new_secret(
-    input: &RotationInput<'_>,
-    secret: &CredentialsSecret<'_>,
-    effect: &str,
-) -> Step {
     let kind = input.kind;
-    let origin = match input.source {
-        NewSecretSource::Generated => "generated, 32 characters",
-        NewSecretSource::Profile => "from the profile",
-        NewSecretSource::Resumed | NewSecretSource::NotYetApplied => {
-            "from the interrupted rotation"
-        }
-    };
-    let mut step = secret
-        .write(format!("new {kind}: {origin}; {effect}"))
+    let is_generated = input.source == NewSecretSource::Generated;
+    let origin = if is_generated { "generated, 32 characters" } else { "from the profile" };
+    let mut step = secret_with_both(input)
+        .write(format!("new {kind}: {origin}; stored beside the old one until all brokers use it"))
         .done(format!("new {kind} stored in the Secret"));
 
-    if input.source == NewSecretSource::Generated {
+    if is_generated {
         // The chart needs a current secret, even if its value is unknown.
         let generate = [LocalChange::Generate(kind.next()), LocalChange::UseNextIfUnset(kind)];
         step.actions.splice(0..0, generate.map(Action::Local));
     }
-    step
+    Some(step)
+}
+
+/// mqctl's Secret with the new secret beside the old one.
+fn secret_with_both<'a>(input: &RotationInput<'a>) -> CredentialsSecret<'a> {
+    CredentialsSecret {
+        next: Some(input.kind.next()),
+        ..CredentialsSecret::new(input.release, input.state)
+    }
 }
 
 /// Returns the command that changes the password in the broker, and the step for it. Open
@@ -249,7 +198,7 @@ pub(super) fn activate(input: &RotationInput<'_>) -> Step {
     step.id(ACTIVATE_STEP).action(activate).done(format!("{title} rewritten"))
 }
 
-pub(super) fn finish(input: &RotationInput<'_>) -> Step {
+fn finish(input: &RotationInput<'_>) -> Step {
     CredentialsSecret::new(input.release, input.state)
         .write(format!("removes the old {}", input.kind))
 }

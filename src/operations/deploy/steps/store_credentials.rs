@@ -78,11 +78,5 @@ pub(crate) fn secret_of<'a>(
     next: Option<SecretKind>,
 ) -> CredentialsSecret<'a> {
     let release = change.release;
-    CredentialsSecret {
-        release,
-        tag: &release.profile.image.tag,
-        recorded: None,
-        next,
-        is_next_in_use: false,
-    }
+    CredentialsSecret { release, tag: &release.profile.image.tag, recorded: None, next }
 }

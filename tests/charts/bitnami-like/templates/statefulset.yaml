@@ -101,8 +101,11 @@ spec:
             - {name: epmd, containerPort: 4369}
           # From 11.14.4 both want a node that has booted: one that waits for its peers is never ready, and is killed in the end.
           {{- range $probe := list "livenessProbe" "readinessProbe" "startupProbe" }}
+          {{- $custom := index $.Values (print "custom" (title $probe)) }}
           {{- with index $.Values $probe }}
-          {{- if .enabled }}
+          {{- if $custom }}
+          {{ $probe }}: {{- toYaml $custom | nindent 12 }}
+          {{- else if .enabled }}
           {{ $probe }}:
             exec:
               command: {{- include "rabbitmq.check" (list $ $probe) | nindent 16 }}
