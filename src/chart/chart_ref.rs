@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::families::hints::{BUILTIN_HINTS, HintValues};
 use super::families::table::{BUILTIN_SHORTCUTS, NO_SECRET, OWN_SECRET, Path, ShortcutValues};
 use super::{
-    BUILTIN_VERSION, ChartFamily, Contents, CustomChart, EmbeddedChart, ExternalChart,
-    VALUES_DIGEST, ValuesLayout, builtin_contents,
+    BUILTIN_VERSION, ChartFamily, Contents, EmbeddedChart, ExternalChart, VALUES_DIGEST,
+    builtin_contents,
 };
 use crate::system::secret::SecretKind;
 
@@ -29,12 +29,17 @@ pub enum ChartRef {
     Builtin,
     /// An external chart, on this computer or remote.
     External(ExternalChart),
+    /// Whatever installed a release that mqctl has discovered. Only its live objects are known, so
+    /// it can't be rendered. No profile file has it.
+    Unknown,
 }
 
 impl ChartRef {
     /// The chart's default values and schema, as far as mqctl has read them.
     pub(crate) fn contents(&self) -> &Contents {
+        static EMPTY: Contents = Contents { defaults: Value::Null, schema: Value::Null };
         match self {
+            Self::Unknown => &EMPTY,
             Self::Builtin => builtin_contents(),
             Self::External(chart) => &chart.contents,
         }
@@ -44,24 +49,26 @@ impl ChartRef {
         if let Self::External(chart) = self { Some(chart) } else { None }
     }
 
-    /// `None` for the built-in chart and for a custom chart.
+    /// `None` for the built-in chart and for an unknown chart.
     pub(crate) fn family(&self) -> Option<ChartFamily> {
-        self.external()?.family()
+        Some(self.external()?.family)
     }
 
-    /// `None` for a custom chart, because mqctl does not know its values.
+    /// `None` for an unknown chart.
     pub(crate) fn shortcuts(&self) -> Option<&'static ShortcutValues> {
         match self {
             Self::Builtin => Some(&BUILTIN_SHORTCUTS),
-            Self::External(chart) => Some(&chart.family()?.table().shortcuts),
+            Self::External(chart) => Some(&chart.family.table().shortcuts),
+            Self::Unknown => None,
         }
     }
 
-    /// `None` for a custom chart, because mqctl does not know its values.
+    /// `None` for an unknown chart.
     pub(crate) fn hints(&self) -> Option<&'static HintValues> {
         match self {
             Self::Builtin => Some(&BUILTIN_HINTS),
-            Self::External(chart) => Some(&chart.family()?.table().hints),
+            Self::External(chart) => Some(&chart.family.table().hints),
+            Self::Unknown => None,
         }
     }
 
@@ -70,26 +77,10 @@ impl ChartRef {
         self.hints()?.variables
     }
 
-    /// The chart if it belongs to no known family.
-    pub(crate) fn custom(&self) -> Option<&CustomChart> {
-        match &self.external()?.dialect {
-            ValuesLayout::Custom(custom) => Some(custom),
-            ValuesLayout::Family(_) => None,
-        }
-    }
-
-    /// The secrets that the chart accepts only as plain values, not from an existing Secret.
-    pub(crate) fn plain_secrets(&self) -> Vec<SecretKind> {
-        let secrets = self.external().map(ExternalChart::secret_values).unwrap_or_default();
-        secrets.into_iter().map(|(_, kind)| kind).collect()
-    }
-
     /// The paths of values that the chart accepts but ignores.
     pub(crate) fn ignored_values(&self) -> Vec<Path> {
-        let (Some(chart), Some(family)) = (self.external(), self.family()) else {
-            return Vec::new();
-        };
-        family.table().ignored(chart.parsed_version()).collect()
+        let Some(chart) = self.external() else { return Vec::new() };
+        chart.family.table().ignored(chart.parsed_version()).collect()
     }
 
     /// The values in which a user of Helm passes the password and the Erlang cookie.
@@ -131,6 +122,7 @@ impl ChartRef {
                 .into_iter()
                 .map(|(path, field)| (path, field.field()))
                 .collect(),
+            Self::Unknown => Vec::new(),
         }
     }
 }
@@ -146,7 +138,8 @@ pub(crate) fn in_json(chart: &ChartRef, embedded: EmbeddedChart) -> Value {
             "ref": chart.location.name(),
             "name": chart.name,
             "version": chart.version,
-            "dialect": chart.dialect.as_str(),
+            "dialect": chart.family.as_str(),
         }),
+        ChartRef::Unknown => Value::Null,
     }
 }

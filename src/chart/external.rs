@@ -5,18 +5,15 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::POLICY;
-use super::custom::steps;
 use super::default_values::Contents;
 use super::embedded::EmbeddedChart;
 use super::exported::folder_digest;
 use super::families::table::ForceBoot;
-use super::families::{ChartFamily, ProfileField, ValuesLayout};
+use super::families::{ChartFamily, ProfileField};
 use super::reference::ChartLocation;
 use super::version::Version;
 use crate::helm::ChartSource;
 use crate::system::input_file::{self, Kind};
-use crate::system::secret::SecretKind;
 use crate::system::yaml;
 
 /// An external chart that a profile names, with its metadata.
@@ -25,7 +22,7 @@ pub struct ExternalChart {
     pub location: ChartLocation,
     pub name: String,
     pub version: String,
-    pub dialect: ValuesLayout,
+    pub family: ChartFamily,
     /// The error of Helm if it could not read the chart's metadata, although the command needed
     /// them.
     pub metadata_error: Option<String>,
@@ -35,10 +32,8 @@ pub struct ExternalChart {
 impl ExternalChart {
     /// Adds the family's defaults if mqctl has not read the chart's own.
     pub(crate) fn with_usual_defaults(mut self) -> Self {
-        if let Some(family) = self.family()
-            && self.contents.defaults.is_null()
-        {
-            let table = family.table();
+        if self.contents.defaults.is_null() {
+            let table = self.family.table();
             self.contents.defaults = (table.defaults)(table.paths(self.parsed_version()).volume);
         }
         self
@@ -65,64 +60,31 @@ impl ExternalChart {
 
     /// The paths of the values that mqctl sets from the profile, each with its content.
     pub(crate) fn profile_values(&self) -> Vec<(Vec<&str>, ProfileField)> {
-        match &self.dialect {
-            ValuesLayout::Family(family) => family
-                .table()
-                .values(self.parsed_version())
-                .map(|(path, field)| (path.to_vec(), field))
-                .collect(),
-            ValuesLayout::Custom(custom) => {
-                custom.values.iter().map(|(key, field)| (steps(key), *field)).collect()
-            }
-        }
+        let values = self.family.table().values(self.parsed_version());
+        values.map(|(path, field)| (path.to_vec(), field)).collect()
     }
 
     /// The chart's key for a field of the profile, such as `replicaCount` for `replicas`.
     pub(crate) fn key(&self, field: &str) -> Option<String> {
         self.profile_values()
             .into_iter()
-            .find(|(_, value)| value.contains(field))
+            .find(|(_, value)| value.derived_from().is_none() && value.field() == field)
             .map(|(path, _)| path.join("."))
     }
 
     /// The paths that `values:` of the profile must not contain, each with the reason.
     pub(crate) fn reserved_values(&self) -> Vec<(Vec<&str>, String)> {
-        let Some(family) = self.family() else { return Vec::new() };
-        let refused = family.table().refused(self.parsed_version());
+        let refused = self.family.table().refused(self.parsed_version());
         refused.map(|(path, why)| (path.to_vec(), why)).collect()
-    }
-
-    /// `None` if the profile describes the chart itself.
-    pub(crate) fn family(&self) -> Option<ChartFamily> {
-        if let ValuesLayout::Family(family) = self.dialect { Some(family) } else { None }
     }
 
     /// The path of the value that forces the boot at every start of a broker with data. If the
     /// chart has no such value that helps, returns the reason: a part of a sentence.
     pub(crate) fn force_boot(&self) -> Result<Vec<&str>, String> {
-        match &self.dialect {
-            ValuesLayout::Family(family) => match family.table().force_boot {
-                ForceBoot::Key(key) => Ok(key.to_vec()),
-                ForceBoot::Useless(why) => Err(format!("a chart of `{}` {why}", family.as_str())),
-            },
-            ValuesLayout::Custom(custom) => custom.force_boot().map_err(str::to_owned),
+        match self.family.table().force_boot {
+            ForceBoot::Key(key) => Ok(key.to_vec()),
+            ForceBoot::Useless(why) => Err(format!("a chart of `{}` {why}", self.family.as_str())),
         }
-    }
-
-    /// The path of the value that sets the pod management policy, if the chart has one.
-    pub(crate) fn policy(&self) -> Option<Vec<&str>> {
-        match &self.dialect {
-            ValuesLayout::Family(_) => Some(vec![POLICY]),
-            ValuesLayout::Custom(custom) => custom.policy.as_ref().map(steps),
-        }
-    }
-
-    /// The secrets that the chart accepts only as plain values, each with the path of its value.
-    pub(crate) fn secret_values(&self) -> Vec<(Vec<&str>, SecretKind)> {
-        self.profile_values()
-            .into_iter()
-            .filter_map(|(path, field)| Some((path, field.secret()?)))
-            .collect()
     }
 }
 

@@ -30,17 +30,9 @@ pub struct ChartRequest {
     /// `chart.version` of the profile. It is required for a remote chart.
     pub version: Option<String>,
     /// `chart.dialect` of the profile.
-    pub declared: Option<DeclaredFamily>,
+    pub declared: Option<ChartFamily>,
     /// The metadata that follow from the reference and the profile, if these say enough.
     pub inferred: Option<ChartMetadata>,
-}
-
-/// The value of `chart.dialect`: the family whose values keys the chart has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeclaredFamily {
-    Family(ChartFamily),
-    /// No known family. The profile names the values, in `chart.custom`.
-    Custom,
 }
 
 impl ChartLocation {
@@ -89,7 +81,7 @@ impl ChartLocation {
     pub(crate) fn infer_metadata(
         &self,
         version: Option<&str>,
-        declared: Option<DeclaredFamily>,
+        declared: Option<ChartFamily>,
     ) -> Option<ChartMetadata> {
         let (name, version, by_name) = match self {
             // Helm uses the last path element as the name of a remote chart.
@@ -108,15 +100,10 @@ impl ChartLocation {
             }
         };
 
-        let dialect = match declared {
-            Some(DeclaredFamily::Family(family)) => Some(family),
-            Some(DeclaredFamily::Custom) => None,
-            None => Some(by_name?),
-        };
         Some(ChartMetadata {
             name: name.to_owned(),
             version: version.to_owned(),
-            dialect,
+            dialect: Some(declared.or(by_name)?),
             ..ChartMetadata::default()
         })
     }
@@ -308,7 +295,7 @@ mod tests {
 
     #[test]
     fn needs_no_chart_if_the_profile_is_complete() {
-        let stable = Some(DeclaredFamily::Family(ChartFamily::Stable));
+        let stable = Some(ChartFamily::Stable);
         let infer = |location: ChartLocation, version, declared| {
             let metadata = location.infer_metadata(version, declared)?;
             Some((metadata.name, metadata.version, metadata.dialect))
@@ -316,7 +303,6 @@ mod tests {
         let remote = || ChartLocation::Remote("acme/mq".to_owned());
         let mq = |version: &str, dialect| Some(("mq".to_owned(), version.to_owned(), dialect));
         assert_eq!(infer(remote(), Some("1.0.0"), stable), mq("1.0.0", Some(ChartFamily::Stable)));
-        assert_eq!(infer(remote(), Some("1.0.0"), Some(DeclaredFamily::Custom)), mq("1.0.0", None));
         assert_eq!(infer(remote(), None, stable), None);
         let file = |name: &str| ChartLocation::Local(format!("./charts/{name}").into());
         assert_eq!(

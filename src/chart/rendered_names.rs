@@ -5,13 +5,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::CONTAINER;
-use crate::error::Failure;
 use crate::kube::objects::container::{Container, VolumeMount};
-use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::{ClaimTemplate, StatefulSet};
 use crate::kube::objects::{self, labels_with_value};
 use crate::kube::target::INSTANCE;
-use crate::system::secret::{self, SecretKind};
 
 /// The names, labels and paths in the objects of a chart.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,65 +30,14 @@ pub struct RenderedNames {
     pub release_label: String,
     /// Whether the StatefulSet creates all pods at once.
     pub parallel: bool,
-    /// Keys that the pods read in mqctl's Secret, in addition to those that this Secret always has.
-    #[serde(skip)]
-    pub secret_keys: Vec<(String, SecretField)>,
-}
-
-/// The content of a key in mqctl's Secret.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SecretField {
-    Username,
-    Secret(SecretKind),
-    /// A text that is the same for every release.
-    Text(&'static str),
-}
-
-impl SecretField {
-    /// `None` if the content is not a secret.
-    pub(crate) const fn secret(self) -> Option<SecretKind> {
-        if let Self::Secret(kind) = self { Some(kind) } else { None }
-    }
-
-    /// Guesses the content from the key and from the name of the variable or file that gets it.
-    fn from_names(names: &str) -> Option<Self> {
-        let contents = [
-            ("cookie", Self::Secret(SecretKind::ErlangCookie)),
-            ("pass", Self::Secret(SecretKind::Password)),
-            ("user", Self::Username),
-            ("name", Self::Username),
-        ];
-        let names = names.to_lowercase();
-        contents.into_iter().find(|(word, _)| names.contains(word)).map(|(_, content)| content)
-    }
 }
 
 impl RenderedNames {
-    /// Reads the StatefulSet whose pods run this image, and the Services of its pods. `secret` is
-    /// mqctl's Secret. Returns `None` if no StatefulSet runs the image.
-    pub(crate) fn read(
-        objects: &[Value],
-        release: &str,
-        image: &str,
-        secret: &str,
-    ) -> Result<Option<Self>, Failure> {
-        for object in objects.iter().filter(|object| object["kind"] == "StatefulSet") {
-            let set: StatefulSet = objects::read(object)?;
-            if set.spec.template.spec.containers.iter().any(|container| runs(container, image))
-                && let Some(broker) = broker(&set, image)
-            {
-                return Ok(Some(Self::from_stateful_set(&set, broker, objects, release, secret)));
-            }
-        }
-        Ok(None)
-    }
-
     pub(crate) fn from_stateful_set(
         set: &StatefulSet,
         broker: &Container,
         objects: &[Value],
         release: &str,
-        secret: &str,
     ) -> Self {
         let claim = data_claim(set, broker).map_or("data", |claim| &claim.metadata.name);
         let of_template = broker.volume_mounts.iter().find(|mount| mount.name == claim);
@@ -118,7 +64,6 @@ impl RenderedNames {
             pod_labels: json!(pod_labels),
             release_label: release_label(set, release).to_owned(),
             parallel: set.spec.is_parallel(),
-            secret_keys: secret_keys(&set.spec.template.spec, secret),
         }
     }
 }
@@ -207,22 +152,4 @@ fn release_label<'a>(set: &'a StatefulSet, release: &str) -> &'a str {
     let of_pods = labels_with_value(&set.spec.selector.match_labels, release);
     let shared = labels.iter().find(|label| of_pods.contains(label));
     shared.or(labels.first()).copied().unwrap_or(INSTANCE)
-}
-
-/// The keys that variables and files of the pods read in this Secret. Keys whose content is unclear
-/// are left out.
-fn secret_keys(pod: &PodSpec, secret: &str) -> Vec<(String, SecretField)> {
-    let mut keys: Vec<(String, SecretField)> = Vec::new();
-    for used in pod.secret_uses().iter().filter(|used| used.secret == secret) {
-        let Some(key) = used.key else { continue };
-        let is_standard = key == "username" || secret::KEYS.iter().any(|(known, _)| *known == key);
-        if is_standard || keys.iter().any(|(listed, _)| listed == key) {
-            continue;
-        }
-
-        if let Some(field) = SecretField::from_names(&format!("{key} {}", used.name)) {
-            keys.push((key.to_owned(), field));
-        }
-    }
-    keys
 }

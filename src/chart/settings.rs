@@ -130,7 +130,7 @@ pub(crate) fn lines(keys: ProfileKeys, settings: &[Setting]) -> String {
     lines.chain(without_value).collect::<Vec<_>>().join(" and ")
 }
 
-/// `None` if mqctl knows no value for the place. For a custom chart, it knows only the fields of
+/// `None` if mqctl knows no value for the place. For an unknown chart, it knows only the fields of
 /// the profile.
 fn path_in_profile(keys: ProfileKeys, place: Place) -> Option<Vec<&'static str>> {
     let family = HintValues::of_family(keys.family);
@@ -194,7 +194,7 @@ mod tests {
         let named = "this chart's value for securityContext.allowPrivilegeEscalation: false";
         assert_eq!(lines(family_keys("stable"), &[escalation]), named);
         assert_eq!(
-            lines(family_keys("custom"), &[cpu()]),
+            lines(family_keys("unknown"), &[cpu()]),
             "this chart's value for resources.limits.cpu: 500m"
         );
     }

@@ -6,14 +6,10 @@ use anyhow::Result;
 
 use super::{Context, variable};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
-use crate::chart::{self, refusal};
+use crate::chart::refusal;
 use crate::error::{ErrorKind, Failure};
-use crate::helm;
-use crate::kube::target::Target;
 use crate::profile::{self, LoadError, Namesake, Profile, Release, SearchPath, secret_variables};
-use crate::system::process::{self, Program, StdinPart};
-use crate::system::secret::SecretStore;
-use crate::system::yaml;
+use crate::system::process;
 use crate::ui::output;
 use crate::ui::prompt::Interactivity;
 
@@ -48,15 +44,10 @@ impl Context {
     }
 
     /// Makes this the profile of the command, whether or not its file exists.
-    pub(crate) fn load_parsed(&self, mut profile: Profile) -> Result<Release> {
+    pub(crate) fn load_parsed(&self, profile: Profile) -> Result<Release> {
         process::remove_from_env(secret_variables::in_credentials(&profile.credentials));
 
-        let mut target = self.target(&profile)?;
-        if profile.chart_family() == chart::CUSTOM {
-            self.read_names(&mut profile, &target)?;
-            target = self.target(&profile)?;
-        }
-
+        let target = self.target(&profile)?;
         self.loaded.set(target.clone()).ok();
         self.profile_keys.set(profile.keys()).ok();
         self.require_known_cluster(&profile)?;
@@ -67,36 +58,6 @@ impl Context {
     pub(crate) fn release(&self, profile: Profile) -> Result<Release> {
         let target = self.target(&profile)?;
         Ok(Release::new(profile, target))
-    }
-
-    /// Renders a custom chart to find out the names of its objects. If the chart is unavailable,
-    /// the manifest of the installed release contains them.
-    fn read_names(&self, profile: &mut Profile, target: &Target) -> Result<()> {
-        self.tools.require_installed(&Program::Helm)?;
-
-        let values = vec![StdinPart::Text(profile.chart_values().to_string())];
-        let render = helm::template(target, &profile.chart_source(&self.cache()?), values);
-        let mut reply = self.tools.run(&render, &SecretStore::default())?;
-        self.stop_if_interrupted()?;
-        if let Err(failure) = helm::read_template(&reply) {
-            reply = self.tools.run(&helm::manifest(target), &SecretStore::default())?;
-            if !reply.success() {
-                return Err(Failure { unchanged: true, ..failure }.into());
-            }
-        }
-
-        if profile.read_names(&yaml::parse_documents(&reply.stdout))? {
-            return Ok(());
-        }
-
-        let message = format!(
-            "{}: no StatefulSet of this chart runs image `{}`",
-            profile.path.display(),
-            profile.image.repository
-        );
-        Err(Failure::before_changes(ErrorKind::InvalidProfile, message)
-            .hint("name the chart's value for the image: `chart.custom.keys.image`")
-            .into())
     }
 
     /// Replaces the hints of an error if the cluster rejected an object and the error says what the

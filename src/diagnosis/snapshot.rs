@@ -476,7 +476,7 @@ fn password_fix(profile: &Profile, cluster: &ClusterState, local: &SecretStore) 
     if in_profile.is_some() && in_secret.is_some() && in_profile != in_secret {
         let adopt = mqctl!["credentials", "adopt", name];
         with_remark(adopt, "takes over the password that the brokers accept")
-    } else if profile.credentials.password.is_none() && profile.chart.plain_secrets().is_empty() {
+    } else if profile.credentials.password.is_none() {
         with_remark(mqctl!["credentials", "rotate", name], "sets a new password")
     } else {
         with_remark(mqctl!["plan", name], "shows the commands for this profile")
@@ -488,7 +488,7 @@ fn stored_cookies(
     cluster: &ClusterState,
     local: &SecretStore,
 ) -> Vec<(&'static str, Fingerprint)> {
-    if profile.is_kept_by_broker(SecretKind::ErlangCookie) {
+    if profile.unmanaged().is_some() {
         return Vec::new();
     }
 

@@ -412,7 +412,6 @@ pub fn template(target: &Target, chart: &ChartSource, values: Vec<StdinPart>) ->
 pub fn with_placeholders(render: &CommandSpec) -> CommandSpec {
     let without_secret = |part: &StdinPart| match part {
         StdinPart::JsonWithReferences(json) => StdinPart::Text(json.clone()),
-        StdinPart::JsonSecret(name) => StdinPart::Text(format!("\"({name})\"")),
         other => other.clone(),
     };
     render.clone().with_stdin(render.stdin.0.iter().map(without_secret).collect())

@@ -6,13 +6,9 @@ use anyhow::{Result, anyhow};
 use serde::{Deserialize, Serialize};
 
 use super::{Image, Profile, draft};
-use crate::chart::{
-    ChartLocation, ChartRef, Contents, CustomChart, EmbeddedChart, ExternalChart, RenderedNames,
-    ValuesLayout,
-};
+use crate::chart::{ChartRef, EmbeddedChart, RenderedNames};
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::target::Target;
-use crate::system::secret::SecretKind;
 use crate::system::units::{ReleaseName, is_dns_name, is_label_key, is_label_value};
 use crate::text::{Command, printable};
 
@@ -56,12 +52,14 @@ impl Discovered {
     /// A name is none that mqctl could give to its own objects.
     pub(crate) fn into_profile(self) -> Result<Profile> {
         let invalid = |expected| anyhow!("`{}`: {expected}", self.release.escape_debug());
+        let has_own_chart =
+            self.is_managed && self.chart.as_deref().and_then(EmbeddedChart::from_title).is_some();
         let mut profile = Profile {
             name: self.release.clone(),
             path: PathBuf::new(),
             release: ReleaseName::existing(&self.release).map_err(invalid)?,
             namespace: self.namespace.parse().map_err(invalid)?,
-            chart: self.chart_ref(),
+            chart: if has_own_chart { ChartRef::Builtin } else { ChartRef::Unknown },
             image: Image { repository: self.repository.clone(), tag: self.tag.clone() },
             replicas: self.replicas,
             ..draft::default_profile()?
@@ -98,32 +96,6 @@ impl Discovered {
             ("label", has_valid_labels),
         ];
         checks.into_iter().find(|(_, is_valid)| !is_valid).map(|(field, _)| field)
-    }
-
-    /// Any chart but mqctl's own counts as a custom one, none of whose values is known.
-    fn chart_ref(&self) -> ChartRef {
-        if self.is_managed && self.chart.as_deref().and_then(EmbeddedChart::from_title).is_some() {
-            return ChartRef::Builtin;
-        }
-
-        let has_cookie_of_mqctl = self.is_managed && self.names.secret_keys.is_empty();
-        let custom = CustomChart {
-            values: Vec::new(),
-            policy: None,
-            force_boot: None,
-            kept_by_broker: Vec::from_iter(
-                (!has_cookie_of_mqctl).then_some(SecretKind::ErlangCookie),
-            ),
-            names: self.names.clone(),
-        };
-        ChartRef::External(ExternalChart {
-            location: ChartLocation::Local(PathBuf::new()),
-            name: String::new(),
-            version: String::new(),
-            dialect: ValuesLayout::Custom(Box::new(custom)),
-            metadata_error: None,
-            contents: Contents::default(),
-        })
     }
 
     /// The object that a user changes, as kubectl takes it, such as `statefulset/rabbitmq`.

@@ -71,7 +71,6 @@ impl Listeners {
     }
 
     pub(super) fn from_values(values: &Map<String, Value>) -> Self {
-        // A custom chart may have the switch of any family, or the usual `tls.enabled`.
         let by_chart = ChartFamily::ALL
             .into_iter()
             .filter_map(|family| family.table().tls_switch)
@@ -260,7 +259,9 @@ fn extra_port_fix(chart: &ChartRef, listener: &Listener) -> String {
     let port = listener.port;
     let entry = match chart {
         ChartRef::Builtin => format!("{{name: {name}, port: {port}}}"),
-        ChartRef::External(_) => format!("{{name: {name}, port: {port}, targetPort: {port}}}"),
+        ChartRef::External(_) | ChartRef::Unknown => {
+            format!("{{name: {name}, port: {port}, targetPort: {port}}}")
+        }
     };
     format!("values: {{service: {{extraPorts: [{entry}]}}}}")
 }

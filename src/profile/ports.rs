@@ -167,6 +167,7 @@ impl PortSetting {
         match chart {
             ChartRef::Builtin => self.builtin_refusal(),
             ChartRef::External(chart) => self.external_refusal(chart, values),
+            ChartRef::Unknown => None,
         }
     }
 
@@ -184,13 +185,12 @@ impl PortSetting {
         }
     }
 
-    /// A custom chart may have any setting, because mqctl does not know its ports.
     fn external_refusal(
         &self,
         chart: &ExternalChart,
         values: &Map<String, Value>,
     ) -> Option<&'static str> {
-        let family = chart.family()?.table();
+        let family = chart.family.table();
         let adds_listener =
             self.setting.starts_with("listeners.tcp.") && self.setting != "listeners.tcp.default";
 

@@ -8,7 +8,7 @@ use schemars::{JsonSchema, Schema};
 use serde_json::{Value, json};
 
 use super::validate::raw::RawProfile;
-use crate::chart::{self, CUSTOM, ChartFamily, ChartRef};
+use crate::chart::{self, ChartFamily, ChartRef};
 
 // Patterns that several fields use.
 pub(super) const DNS_NAME: &str =
@@ -117,32 +117,25 @@ fn profile_rules() -> Value {
         "if": {"required": ["chart"], "properties": {"chart": external_chart}},
         "then": {"anyOf": [with_image, {"required": ["version"]}, with_folder]},
         "else": {"properties": {
-            "chart": {"properties": {"dialect": false, "custom": false}},
+            "chart": {"properties": {"dialect": false}},
             "values": without_own_values,
         }},
     })
 }
 
-/// A remote chart needs an exact version, and `custom` belongs to `dialect: custom`.
+/// A remote chart needs an exact version.
 fn chart_rules() -> Value {
-    json!({"allOf": [
-        {
-            "if": {
-                "type": "object",
-                "required": ["ref"],
-                "properties": {"ref": {"pattern": remote_chart()}},
-            },
-            "then": {
-                "required": ["version"],
-                "properties": {"version": {"pattern": EXACT_VERSION}},
-            },
+    json!({
+        "if": {
+            "type": "object",
+            "required": ["ref"],
+            "properties": {"ref": {"pattern": remote_chart()}},
         },
-        {
-            "if": has_value("dialect", CUSTOM),
-            "then": {"required": ["custom"], "properties": {"custom": {"type": "object"}}},
-            "else": {"properties": {"custom": false}},
+        "then": {
+            "required": ["version"],
+            "properties": {"version": {"pattern": EXACT_VERSION}},
         },
-    ]})
+    })
 }
 
 /// The certificate is either generated or in a Secret.

@@ -61,15 +61,10 @@ const PROFILES: [&str; 7] = [
      values:\n  plugins: [rabbitmq_shovel]\n  resources: {limits: {memory: 2Gi}}\ntimeouts: {install: 90s, boot: 1h}\n",
     "format: 1\nnamespace: mq\nchart: {ref: 'oci://hub.example/charts/rabbitmq', version: 16.0.16, dialect: bitnami}\n\
      image: {repository: mq, tag: 4.0.5}\nvalues: {podManagementPolicy: Parallel}\n",
-    "format: 1\nnamespace: mq\nimage: {repository: hub.example/mq, tag: 4.0.5}\nchart:\n  ref: acme/mq\n  version: 1.2.0\n  dialect: custom\n  \
-     custom:\n    keys: {replicas: nodes, image: image, storageSize: disk.size, username: login.name, password: login.password, \
-     cookieSecret: login.secret, forceBoot: a.b}\n",
     r#"{"format": 1, "namespace": "mq", "replicas": 3, "values": {"a": [1, 2.5, null, true, "b"]}}"#,
 ];
 
-const PROFILE_WORDS: [&str; 68] = [
-    "custom",
-    "keys:",
+const PROFILE_WORDS: [&str; 66] = [
     "a.b.c",
     "..",
     "^1.0",

@@ -80,7 +80,7 @@ pub(crate) const BUILTIN_HINTS: HintValues = HintValues {
 };
 
 impl HintValues {
-    /// Looks a family up by its name, which may be `builtin`. `None` for a custom chart.
+    /// Looks a family up by its name, which may be `builtin`. `None` for an unknown chart.
     pub(crate) fn of_family(name: &str) -> Option<&'static Self> {
         if name == BUILTIN {
             return Some(&BUILTIN_HINTS);

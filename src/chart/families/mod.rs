@@ -5,7 +5,6 @@
 use serde_json::Value;
 use strum::VariantArray;
 
-use super::custom::CustomChart;
 use super::default_values::find;
 use super::version::Version;
 use crate::system::yaml::sanitize;
@@ -27,9 +26,6 @@ mod stable;
 
 /// The name of the family of the charts inside mqctl.
 pub(crate) const BUILTIN: &str = "builtin";
-
-/// The value of `chart.dialect` for a chart that the profile describes itself.
-pub(crate) const CUSTOM: &str = "custom";
 
 /// A family of charts with the same values keys and object names. Messages list the families in
 /// this order.
@@ -137,24 +133,6 @@ impl ChartFamily {
             return None;
         };
         Some(format!("mqctl knows {known} of `{name}`, and this chart is {version}: {advice}"))
-    }
-}
-
-/// The origin of a chart's values keys: a known family, or the profile.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ValuesLayout {
-    Family(ChartFamily),
-    /// No known family. The profile names the values.
-    Custom(Box<CustomChart>),
-}
-
-impl ValuesLayout {
-    /// The value of `chart.dialect` in a profile.
-    pub const fn as_str(&self) -> &'static str {
-        match self {
-            Self::Family(family) => family.as_str(),
-            Self::Custom(_) => CUSTOM,
-        }
     }
 }
 

@@ -177,7 +177,7 @@ pub(crate) struct ShortcutValues {
 }
 
 impl ShortcutValues {
-    /// Looks a family up by its name, which may be `builtin`. `None` for a custom chart.
+    /// Looks a family up by its name, which may be `builtin`. `None` for an unknown chart.
     pub(crate) fn of_family(name: &str) -> Option<&'static Self> {
         if name == BUILTIN {
             return Some(&BUILTIN_SHORTCUTS);

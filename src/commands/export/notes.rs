@@ -113,7 +113,7 @@ impl Export<'_> {
                 }
             }
         }
-        keys.extend(self.release.profile.secret_keys().iter().map(|(key, _)| key.as_str()));
+        keys.extend(self.release.profile.extra_secret_keys().iter().map(|(key, _)| *key));
 
         keys.sort_unstable();
         keys.dedup();

@@ -17,7 +17,6 @@ use crate::profile::{Profile, Release};
 use crate::system::process::CommandSpec;
 use crate::system::secret::SecretStore;
 use crate::system::yaml;
-use crate::text::mqctl;
 
 /// The objects of the chart, without its tests.
 pub(super) struct Rendering {
@@ -40,20 +39,6 @@ pub(super) fn require_secret_references(profile: &Profile) -> Result<(), Failure
         return Err(Failure::new(ErrorKind::InvalidProfile, text).hint(
             "put them into an existing Secret, and name that Secret in the chart's value for it",
         ));
-    }
-
-    let secrets: Vec<String> =
-        profile.chart.plain_secrets().iter().map(|kind| format!("the {kind}")).collect();
-    if !secrets.is_empty() {
-        let text = format!(
-            "{path}: the chart takes {} from its values, and an export must not contain secrets",
-            secrets.join(" and ")
-        );
-        let name_values = "under `chart.custom.keys`, name its values for an existing Secret: \
-                           `passwordSecret` and `cookieSecret`";
-        let migrate = mqctl!["migrate", profile.name, "--chart", "builtin"]
-            .comment("if the chart has no such values");
-        return Err(Failure::new(ErrorKind::InvalidProfile, text).hint(name_values).hint(migrate));
     }
 
     Ok(())

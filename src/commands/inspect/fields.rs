@@ -167,7 +167,7 @@ impl Inspection<'_> {
         vec![
             reference,
             self.field("chart.version", chart.version.as_str(), version_passed_as).derived("chart"),
-            self.field("chart.dialect", chart.dialect.as_str(), Destination::None).derived("chart"),
+            self.field("chart.dialect", chart.family.as_str(), Destination::None).derived("chart"),
         ]
     }
 
@@ -193,13 +193,7 @@ impl Inspection<'_> {
         };
 
         let path = format!("credentials.{}", kind.key());
-        let passed_as = match &profile.chart {
-            ChartRef::Builtin => Destination::Secret,
-            ChartRef::External(chart) => {
-                chart.key(&path).map_or(Destination::Secret, |path| Destination::Value { path })
-            }
-        };
-        Field { path, value, from: Origin::Source { source }, passed_as }
+        Field { path, value, from: Origin::Source { source }, passed_as: Destination::Secret }
     }
 
     /// Returns the fields of the Service for external clients, if the profile requests one. Unset
@@ -295,6 +289,7 @@ impl Inspection<'_> {
         let path = match &self.release.profile.chart {
             ChartRef::Builtin => (!is_username).then(|| field.to_owned()),
             ChartRef::External(chart) => chart.key(field),
+            ChartRef::Unknown => None,
         };
         match path {
             Some(path) => Destination::Value { path },

@@ -137,7 +137,7 @@ impl Inspection<'_> {
         let title = profile.chart_title();
         match profile.chart {
             ChartRef::Builtin => format!("{title}, digest {}", profile.chart_digest()),
-            ChartRef::External(_) => title,
+            ChartRef::External(_) | ChartRef::Unknown => title,
         }
     }
 

@@ -21,6 +21,7 @@ use crate::operations::deploy::steps::replaced_secrets;
 use crate::operations::helm_release::pending;
 use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::operations::recovery::volume_reader;
+use crate::profile::Profile;
 use crate::profile::Release;
 use crate::system::process::Program;
 use crate::system::secret::SecretStore;
@@ -340,7 +341,7 @@ fn fetch_outgoing_secrets(
     };
 
     let chart = profile.chart_source(&context.cache()?);
-    let render = helm::dry_run(target, &chart, profile.values_for_stdin(&values));
+    let render = helm::dry_run(target, &chart, Profile::values_for_stdin(&values));
     let (changes, ..) =
         preview::compare(&context.tools, target, (render, false), Vec::new(), secrets)?;
     Ok(replaced_secrets::deleted_while_in_use(&changes.objects, &outage.state))

@@ -366,7 +366,7 @@ fn all_permissions(profile: &Profile, permissions: &[Permission]) -> Vec<Permiss
     match (permissions, &profile.chart) {
         ([], _) => Vec::new(),
         (_, ChartRef::Builtin) => [permissions, &STRATEGY_PERMISSIONS].concat(),
-        (_, ChartRef::External(_)) => {
+        (_, ChartRef::External(_) | ChartRef::Unknown) => {
             [permissions, &STRATEGY_PERMISSIONS, &INSTALL_PERMISSIONS].concat()
         }
     }

@@ -109,7 +109,7 @@ impl StatusReport<'_> {
             }
         }
 
-        let local_cookie = if self.release.profile.is_kept_by_broker(SecretKind::ErlangCookie) {
+        let local_cookie = if self.release.profile.unmanaged().is_some() {
             None
         } else {
             self.secrets.get(SecretKind::ErlangCookie).map(Secret::fingerprint)

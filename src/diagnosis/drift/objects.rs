@@ -123,7 +123,7 @@ fn image(input: &DriftInput<'_>, set: &BrokerSet) -> Option<Difference> {
 
     let is_same_repository = match input.profile().chart {
         ChartRef::Builtin => live_repository == repository,
-        ChartRef::External(_) => {
+        ChartRef::External(_) | ChartRef::Unknown => {
             live_repository.rsplit('/').next() == repository.rsplit('/').next()
         }
     };
@@ -245,12 +245,7 @@ pub(crate) fn claims_to_move<'a>(
         return Vec::new();
     }
 
-    // A custom chart may take its storage from `values` instead.
-    let is_applied =
-        |field| profile.chart.external().is_none_or(|chart| chart.key(field).is_some());
-    if !is_applied("storage.size")
-        || (profile.storage.class.is_some() && !is_applied("storage.class"))
-    {
+    if profile.chart == ChartRef::Unknown {
         return Vec::new();
     }
 

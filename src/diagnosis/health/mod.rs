@@ -12,7 +12,7 @@ use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::BrokerStatus;
-use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::secret::SecretStore;
 
 pub(crate) use brokers::closed_vhosts;
 pub(crate) use cluster::frozen;
@@ -44,7 +44,7 @@ impl ExpectedHealth {
             profile: release.profile.name.clone(),
             pods: release.names.pods.clone(),
             username: release.profile.credentials.username.clone(),
-            any_cookie: release.profile.is_kept_by_broker(SecretKind::ErlangCookie),
+            any_cookie: release.profile.unmanaged().is_some(),
             // The first user of another installation may be retired, and clients use their own.
             any_password: release.profile.unmanaged().is_some(),
         }

@@ -71,11 +71,6 @@ impl<'a> Workload<'a> {
 
     /// Which credential the charts store under this key.
     fn kind_of(&self, key: &str) -> Option<SecretKind> {
-        let chart_keys = self.manifests.secret_keys.iter();
-        chart_keys
-            .filter_map(|(key, field)| Some((key.as_str(), field.secret()?)))
-            .chain(secret::KEYS)
-            .find(|(known, _)| *known == key)
-            .map(|(_, kind)| kind)
+        secret::KEYS.into_iter().find(|(known, _)| *known == key).map(|(_, kind)| kind)
     }
 }

@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn names_the_field_if_the_chart_has_no_key() {
-        assert!(line("custom", Parallel, 0).contains("podManagementPolicy: Parallel"));
+        assert!(line("unknown", Parallel, 0).contains("podManagementPolicy: Parallel"));
         assert!(line("stable", GracePeriod, 120).contains("terminationGracePeriodSeconds to 120"));
     }
 

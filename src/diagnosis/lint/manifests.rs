@@ -4,7 +4,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use crate::chart::SecretField;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSetSpec;
@@ -23,11 +22,8 @@ pub struct Manifests<'a> {
     pub base: &'a str,
     /// The family of the chart. It decides which value fixes a warning.
     pub family: &'a str,
-    /// mqctl's own Secret. With `None` the credentials are not checked, for example because the
-    /// chart takes them as values.
+    /// mqctl's own Secret. With `None` the credentials are not checked.
     pub secret: Option<&'a str>,
-    /// The keys that the chart reads in mqctl's Secret, besides those of the known families.
-    pub secret_keys: &'a [(String, SecretField)],
 }
 
 /// The input of a lint rule: the objects, with their StatefulSet parsed.

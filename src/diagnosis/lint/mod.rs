@@ -82,8 +82,7 @@ pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<LintWarnin
         container: &names.container,
         base: &names.data_dir,
         family: profile.chart_family(),
-        secret: profile.chart.plain_secrets().is_empty().then_some(names.secret.as_str()),
-        secret_keys: profile.secret_keys(),
+        secret: Some(&names.secret),
     };
 
     let mut warnings = forecast(&manifests, target);

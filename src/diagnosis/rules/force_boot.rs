@@ -1,7 +1,7 @@
 //! The rule for a force boot that is still enabled, by a file on a broker's volume or by a setting
 //! of its pod.
 
-use crate::chart;
+use crate::chart::ChartRef;
 use crate::diagnosis::catalog::Name;
 use crate::diagnosis::causes::Finding;
 use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
@@ -36,7 +36,7 @@ fn by_file(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
 
 fn by_setting(snapshot: &Snapshot) -> Option<Finding> {
     // A chart of no known family may run `force_boot` in its command only under a condition.
-    let is_conditional = snapshot.profile.chart_family() == chart::CUSTOM;
+    let is_conditional = snapshot.profile.chart == ChartRef::Unknown;
     let is_in_template = |broker: &BrokerSnapshot| {
         snapshot
             .template_container()

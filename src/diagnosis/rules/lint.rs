@@ -26,7 +26,6 @@ pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding
         base: &snapshot.names.data_dir,
         family: snapshot.profile.chart_family(),
         secret: None,
-        secret_keys: &[],
     };
 
     forecast(&manifests, &snapshot.target)

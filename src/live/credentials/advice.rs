@@ -31,15 +31,11 @@ impl AdviceInput<'_> {
     fn password_hints(&self, mut failure: Failure) -> Failure {
         let source = self.source_of_password();
 
-        // A chart that takes the password as a value keeps it in its own objects, which a rotation
-        // does not change.
-        if self.profile.chart.plain_secrets().is_empty() {
-            let rotate = rotate_command(self.profile, &[SecretKind::Password]);
-            failure = failure.hint(match source {
-                Some(source) => text!["write a new password to ", source, ", then: ", rotate],
-                None => text!["set a new password: ", rotate],
-            });
-        }
+        let rotate = rotate_command(self.profile, &[SecretKind::Password]);
+        failure = failure.hint(match source {
+            Some(source) => text!["write a new password to ", source, ", then: ", rotate],
+            None => text!["set a new password: ", rotate],
+        });
 
         let place = match source {
             Some(source) => source.to_owned(),

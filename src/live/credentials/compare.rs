@@ -80,8 +80,8 @@ pub fn local(credentials: &ResolvedCredentials, profile: &Profile) -> Credential
     let who = if from_file { credentials.file_name() } else { format!("{}.yaml", profile.name) };
     let mut view = CredentialView::new(who, &credentials.secrets);
 
-    // If the chart leaves the cookie to the brokers, theirs does not have to match.
-    if profile.is_kept_by_broker(SecretKind::ErlangCookie) {
+    // Brokers that mqctl hasn't installed may keep their cookie on the volume.
+    if profile.unmanaged().is_some() {
         view.cookie = None;
     }
     view

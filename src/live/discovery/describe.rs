@@ -67,7 +67,7 @@ fn discover(workload: &Workload, objects: &[Value], sources: &[Value]) -> Result
     let broker = set.broker_container().context("no container runs RabbitMQ")?;
     let own_secret = workload.own_secret();
 
-    let mut names = RenderedNames::from_stateful_set(set, broker, objects, release, &own_secret);
+    let mut names = RenderedNames::from_stateful_set(set, broker, objects, release);
     // The copy that a recovery has saved is Parallel, but the source of the release may not be.
     names.parallel &= !workload.is_saved;
     // A Service may select pods by nothing but `app: NAME`, so mqctl's objects must not get that.

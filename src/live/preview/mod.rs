@@ -70,7 +70,6 @@ pub(crate) fn preview(
     secrets: &SecretStore,
 ) -> Result<(UpgradePreview, Vec<CommandOutput>)> {
     let values = &render.0.stdin.0;
-    let has_secrets = values.iter().any(|part| matches!(part, StdinPart::JsonSecret(_)));
     let has_references = values.iter().any(|part| matches!(part, StdinPart::JsonWithReferences(_)));
 
     let (mut changes, next, broker_replies) = compare(tools, target, render, brokers, secrets)?;
@@ -90,15 +89,8 @@ pub(crate) fn preview(
         (None, _) => changes.immutable.clear(),
     }
 
-    if has_secrets || has_references || !secrets.values.is_empty() {
+    if has_references || !secrets.values.is_empty() {
         changes.redact(&|text| secrets.redact(text) != text);
-    }
-
-    // The API server does not check a manifest with the password or the cookie.
-    if has_secrets {
-        let rendered = public.unwrap_or_default();
-        let preview = UpgradePreview { changes, rendered, ..UpgradePreview::default() };
-        return Ok((preview, broker_replies));
     }
 
     let (objects, checked) = lists_for_dry_run(target, rendered.clone(), live, &changes.immutable);

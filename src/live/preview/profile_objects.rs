@@ -56,7 +56,7 @@ pub(crate) fn render_objects(
 
 pub(crate) fn refusal(reason: &str, profile: &Profile) -> Failure {
     let show_values = match &profile.chart {
-        ChartRef::Builtin => mqctl!["chart", "values"].offline(),
+        ChartRef::Builtin | ChartRef::Unknown => mqctl!["chart", "values"].offline(),
         ChartRef::External(chart) => {
             Command::new(["helm"]).args(helm::show("values", &chart.source()).args)
         }

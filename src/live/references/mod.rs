@@ -98,7 +98,7 @@ pub(crate) fn rendered_set(release: &Release, objects: &[Value]) -> Option<State
 pub(crate) fn needs_only_credentials(profile: &Profile, pod: &PodSpec, secret: &str) -> bool {
     let is_known = |key: &&str| {
         KEYS.iter().any(|(known, _)| known == key)
-            || profile.secret_keys().iter().any(|(known, _)| known == key)
+            || profile.extra_secret_keys().iter().any(|(known, _)| known == key)
     };
 
     let required = pod.required_keys(secret).unwrap_or_default();

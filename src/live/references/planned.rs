@@ -87,7 +87,7 @@ fn own_secrets(release: &Release) -> Vec<Value> {
 
     let mut keys = vec!["username"];
     keys.extend(KEYS.map(|(key, _)| key));
-    keys.extend(profile.secret_keys().iter().map(|(key, _)| key.as_str()));
+    keys.extend(profile.extra_secret_keys().iter().map(|(key, _)| *key));
     let mut secrets = vec![secret(&names.secret, &keys)];
 
     let values = Vec::from_iter(profile.secret_value_names());

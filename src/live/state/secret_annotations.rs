@@ -4,7 +4,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::backup;
-use crate::chart::SecretField;
 use crate::kube::annotations::{BINDINGS, BOOTED_TAG, PROFILE, PROTECTED, REHEARSAL_OF};
 use crate::kube::objects::SecretObject;
 use crate::system::secret::SecretKind;
@@ -51,11 +50,6 @@ pub struct SecretAnnotations {
 }
 
 impl SecretAnnotations {
-    /// Whether the Secret has these additional keys, which the chart reads.
-    pub(crate) fn has_keys(&self, keys: &[(String, SecretField)]) -> bool {
-        keys.iter().all(|(key, _)| self.keys.contains(key))
-    }
-
     pub(super) fn from_secret(secret: &SecretObject) -> Self {
         let username = secret.data.get("username").and_then(|data| STANDARD.decode(data).ok());
         let annotation = |key: &str| secret.metadata.annotations.get(key).cloned();

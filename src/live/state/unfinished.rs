@@ -9,7 +9,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::{Operation, Outcome};
 use crate::profile::Profile;
-use crate::system::secret::SecretKind::{self, NextPassword};
+use crate::system::secret::SecretKind::{self};
 use crate::system::timestamp::Timestamp;
 use crate::text::{Command, Text, mqctl, text};
 

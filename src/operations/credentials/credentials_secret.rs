@@ -5,7 +5,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use crate::chart::SecretField;
 use crate::engine::{Step, StepId};
 use crate::kube::annotations::{PROFILE, REHEARSAL_OF};
 use crate::kube::kubectl;
@@ -69,22 +68,14 @@ impl<'a> CredentialsSecret<'a> {
         let user = STANDARD.encode(&profile.credentials.username);
         let start = manifest_up_to_data(&metadata);
         let mut parts = vec![StdinPart::Text(format!(r#"{start}"username":"{user}""#))];
-        for (key, field) in profile.secret_keys() {
-            let data = match field {
-                SecretField::Username => user.clone(),
-                SecretField::Text(text) => STANDARD.encode(text),
-                SecretField::Secret(_) => continue,
-            };
+        for (key, text) in profile.extra_secret_keys() {
+            let data = STANDARD.encode(text);
             parts.push(StdinPart::Text(format!(r#","{key}":"{data}""#)));
         }
 
-        // The keys with a secret: mqctl's own, that of an unfinished rotation, and the chart's.
+        // The keys with a secret: mqctl's own, and the new one of an unfinished rotation.
         let next = self.next.map(|kind| (kind.secret_key(), kind));
-        let of_chart = profile
-            .secret_keys()
-            .iter()
-            .filter_map(|(key, field)| Some((key.as_str(), field.secret()?)));
-        for (key, kind) in KEYS.into_iter().chain(next).chain(of_chart) {
+        for (key, kind) in KEYS.into_iter().chain(next) {
             parts.extend([
                 StdinPart::Text(format!(r#","{key}":""#)),
                 StdinPart::Secret(kind),

@@ -18,6 +18,7 @@ use crate::live::credentials::{self, secret_readers};
 use crate::live::preview::render::render_chart;
 use crate::live::preview::{UpgradePreview, preview};
 use crate::operations::definitions::backup;
+use crate::profile::Profile;
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
 use crate::system::secret::SecretKind;
@@ -107,13 +108,15 @@ fn compare_revisions(
 ) -> Result<(Option<UpgradePreview>, Vec<CommandOutput>)> {
     let Release { profile, target, .. } = change.release;
     let secrets = &change.credentials.secrets;
-    if !planner::might_change(change) || !can_compare(change) {
+    // Helm can't compare the revisions if its last operation was interrupted.
+    let can_compare = change.state.release.get().is_some_and(|release| !release.pending());
+    if !planner::might_change(change) || !can_compare {
         let replies = context.tools.run_all(&broker_queries, secrets);
         return Ok((None, replies.into_iter().collect::<Result<_>>()?));
     }
 
     extract_chart(change)?;
-    let dry_run = helm::dry_run(target, &change.chart, profile.values_for_stdin(&change.values()));
+    let dry_run = helm::dry_run(target, &change.chart, Profile::values_for_stdin(&change.values()));
     // Unlike external charts, the built-in chart generates no passwords or certificates.
     let may_generate = !profile.uses_embedded_chart();
     let (preview, replies) = preview(
@@ -125,15 +128,6 @@ fn compare_revisions(
         secrets,
     )?;
     Ok((Some(preview), replies))
-}
-
-/// Helm cannot compare the revisions if its last operation was interrupted. A chart that takes a
-/// secret as a value renders the same objects as before only with that secret.
-fn can_compare(change: &ReleaseChange<'_>) -> bool {
-    let needed_secrets = change.release.profile.chart.plain_secrets();
-
-    change.state.release.get().is_some_and(|release| !release.pending())
-        && needed_secrets.iter().all(|kind| change.credentials.secrets.get(*kind).is_some())
 }
 
 /// The API server's error if the volumes have to grow but cannot.

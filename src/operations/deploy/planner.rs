@@ -241,7 +241,7 @@ fn renders_same_objects(change: &ReleaseChange<'_>, values: &Value) -> bool {
             let set = change.state.stateful_set.as_ref();
             set.and_then(|set| set.values_digest.as_deref()) == expected_digest(values)
         }
-        ChartRef::External(_) => change.preview().is_some_and(|preview| {
+        ChartRef::External(_) | ChartRef::Unknown => change.preview().is_some_and(|preview| {
             preview.changes.objects.is_empty() && preview.foreign.is_empty()
         }),
     }
@@ -304,7 +304,7 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
         step = roll::to_template(change.state, step, next.as_ref())?;
     }
 
-    let stdin = profile.values_for_stdin(values);
+    let stdin = Profile::values_for_stdin(values);
     let upgrade = helm::upgrade_install(target, &change.chart, stdin, profile.timeouts.install);
     Ok(step.run(upgrade.stopping(&rollout::restarting(change))).done(done))
 }

@@ -36,9 +36,7 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(other_chart(release, state))?;
     refuse(former_volumes(change))?;
     refuse(service_taken(change))?;
-    if profile.has_pod_management_policy() {
-        refuse(back_to_ordered(change))?;
-    }
+    refuse(back_to_ordered(change))?;
 
     // The broker creates its first user on blank volumes only.
     refuse(needs_profile_change(ErrorCode::Username, drift::username(&drift_input(change))))?;

@@ -173,7 +173,10 @@ impl ReleaseChange<'_> {
 
         self.credentials.in_cluster
             && annotations.tag.as_ref() == Some(&profile.image.tag)
-            && annotations.has_keys(profile.secret_keys())
+            && profile
+                .extra_secret_keys()
+                .iter()
+                .all(|(key, _)| annotations.keys.iter().any(|it| it == key))
     }
 
     /// Whether mqctl's Secret records that this image has booted on the volumes.

@@ -284,7 +284,7 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let Release { profile, target, names } = release;
     let tag = &profile.image.tag;
     let secret = CredentialsSecret { release, tag, recorded: None, next: None };
-    let values = profile.values_for_stdin(&chart_values(profile, change.state));
+    let values = Profile::values_for_stdin(&chart_values(profile, change.state));
     let detail = format!("image {tag}; restarts {}", units::count(profile.replicas, "broker"));
 
     let step = roll::by_controller(change.state, Step::changes("helm upgrade", detail));

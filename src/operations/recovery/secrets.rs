@@ -45,8 +45,7 @@ impl Recovery<'_> {
     }
 
     /// Notes the restored Secrets of the chart as outgoing. The next upgrade replaces them by
-    /// mqctl's own Secret, and then deletes them. A chart that takes the credentials as values
-    /// keeps its Secret, so there is nothing to note.
+    /// mqctl's own Secret, and then deletes them.
     fn note_restored_secrets(&self) -> Option<Step> {
         let missing = self.input.missing_secrets;
         let annotations = &self.state.secret_annotations;
@@ -54,8 +53,7 @@ impl Recovery<'_> {
         let mut of_chart = missing.to_vec();
         of_chart.retain(|secret| *secret != self.names.secret);
         let own_will_exist = annotations.exists || missing.contains(&self.names.secret);
-        let are_replaced = own_will_exist && self.profile.chart.plain_secrets().is_empty();
-        if of_chart.is_empty() || !are_replaced {
+        if of_chart.is_empty() || !own_will_exist {
             return None;
         }
 

@@ -12,6 +12,7 @@ use crate::error::Failure;
 use crate::helm;
 use crate::kube::{kubectl, recovery};
 use crate::operations::brokers::{roll, statefulset};
+use crate::profile::Profile;
 use crate::rabbitmq::broker::Function;
 
 /// The file that says that this pod has already forced a boot. In the built-in chart `/tmp` is a
@@ -181,7 +182,7 @@ impl Recovery<'_> {
         let Some(values) = profile.force_boot_values(replicas, is_forced) else { return step };
 
         let chart = profile.chart_source(Path::new(""));
-        let stdin = profile.values_for_stdin(&values);
+        let stdin = Profile::values_for_stdin(&values);
         roll::by_controller(self.state, step).run(helm::upgrade_install(
             self.target,
             &chart,

@@ -2,19 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::LazyLock;
 
 use serde_json::Value;
 
 use super::Profile;
 use crate::chart::families::BUILTIN;
-use crate::chart::{
-    BUILTIN_VERSION, ChartRef, EmbeddedChart, ExternalChart, PARALLEL, ProfileField, SecretField,
-    set,
-};
+use crate::chart::{BUILTIN_VERSION, ChartRef, EmbeddedChart, PARALLEL, POLICY, ProfileField, set};
 use crate::helm::ChartSource;
 use crate::system::process::StdinPart;
-use crate::system::secret::{self, Secret, SecretKind, references};
+use crate::system::secret::{Secret, references};
 use overrides::IN_ORDER;
 
 pub(crate) use builtin::expected_digest;
@@ -41,7 +37,8 @@ impl Profile {
                 format!("operator chart {BUILTIN_VERSION}")
             }
             ChartRef::Builtin => format!("{} {BUILTIN_VERSION}", self.embedded.reference()),
-            ChartRef::External(chart) => format!("{} {}", chart.dialect.as_str(), chart.title()),
+            ChartRef::External(chart) => format!("{} {}", chart.family.as_str(), chart.title()),
+            ChartRef::Unknown => "unknown chart".to_owned(),
         }
     }
 
@@ -49,6 +46,7 @@ impl Profile {
     pub(crate) fn chart_name_and_version(&self) -> (&str, &str) {
         match (&self.chart, &self.exported) {
             (ChartRef::External(chart), _) => (&chart.name, &chart.version),
+            (ChartRef::Unknown, _) => ("", ""),
             (_, Some(copy)) => (self.embedded.name(), &copy.version),
             (_, None) => (self.embedded.name(), BUILTIN_VERSION),
         }
@@ -56,13 +54,17 @@ impl Profile {
 
     /// The name of the chart's family, which determines the keys of its values.
     pub fn chart_family(&self) -> &'static str {
-        self.chart.external().map_or(BUILTIN, |chart| chart.dialect.as_str())
+        match &self.chart {
+            ChartRef::Builtin => BUILTIN,
+            ChartRef::External(chart) => chart.family.as_str(),
+            ChartRef::Unknown => "unknown",
+        }
     }
 
     /// Whether a release uses the profile's chart. `title` is the chart as Helm reports it, such as
     /// `rabbitmq-16.0.16`.
     pub fn uses_chart(&self, title: &str) -> bool {
-        let name = self.chart.external().map_or(self.embedded.name(), |chart| &chart.name);
+        let (name, _) = self.chart_name_and_version();
         let version = title.strip_prefix(name).and_then(|rest| rest.strip_prefix('-'));
         version.is_some_and(|text| {
             text.trim_start_matches('v').starts_with(|c: char| c.is_ascii_digit())
@@ -89,6 +91,7 @@ impl Profile {
     pub(crate) fn chart_reference(&self) -> String {
         match (&self.chart, &self.exported) {
             (ChartRef::External(chart), _) => chart.location.name(),
+            (ChartRef::Unknown, _) => String::new(),
             (_, Some(copy)) => copy.reference.clone(),
             (_, None) => self.embedded.reference().to_owned(),
         }
@@ -105,12 +108,8 @@ impl Profile {
                 version: None,
             },
             ChartRef::External(chart) => chart.source(),
+            ChartRef::Unknown => ChartSource { reference: String::new(), version: None },
         }
-    }
-
-    /// Whether the chart has a value for the pod management policy.
-    pub(crate) fn has_pod_management_policy(&self) -> bool {
-        self.chart.custom().is_none_or(|custom| custom.policy.is_some())
     }
 
     /// The line for the profile that makes the chart create all pods at once.
@@ -124,17 +123,16 @@ impl Profile {
     }
 
     fn policy_setting(&self, policy: &str) -> String {
-        match self.chart.custom() {
-            Some(custom) => custom.line(policy),
-            None => format!("values: {{podManagementPolicy: {policy}}}"),
+        if self.chart == ChartRef::Unknown {
+            return format!("this chart's value for podManagementPolicy: {policy}");
         }
+        format!("values: {{podManagementPolicy: {policy}}}")
     }
 
     /// Whether a broker delays its stop until no quorum queue would lose its majority.
     pub(crate) fn waits_for_quorum_on_stop(&self) -> bool {
-        let ChartRef::External(chart) = &self.chart else { return true };
-        let Some(family) = chart.family() else { return false };
-        family.table().waits_for_quorum.contains(chart.parsed_version())
+        let Some(chart) = self.chart.external() else { return self.chart == ChartRef::Builtin };
+        chart.family.table().waits_for_quorum.contains(chart.parsed_version())
     }
 
     /// The key of the chart's value that forces a boot.
@@ -166,7 +164,7 @@ impl Profile {
     /// sentence.
     pub(crate) fn password_problem(&self, password: &Secret) -> Option<&'static str> {
         let chart = self.chart.external()?;
-        let rules = chart.family()?.table().passwords;
+        let rules = chart.family.table().passwords;
 
         let broken = rules.iter().find(|rule| {
             rule.versions.contains(chart.parsed_version()) && !password.all_chars(rule.fits)
@@ -174,26 +172,14 @@ impl Profile {
         Some(broken.why)
     }
 
-    /// Whether the broker keeps this secret itself, because the chart has no value for it. The
-    /// secret in mqctl's Secret does not reach the broker then.
-    pub(crate) fn is_kept_by_broker(&self, kind: SecretKind) -> bool {
-        self.chart.custom().is_some_and(|custom| custom.kept_by_broker.contains(&kind))
-    }
-
-    /// The keys that a custom chart or the operator reads in mqctl's Secret, in addition to those
-    /// of the known families.
-    pub fn secret_keys(&self) -> &[(String, SecretField)] {
+    /// The keys without a secret that the chart needs in mqctl's Secret, each with its content.
+    pub fn extra_secret_keys(&self) -> &'static [(&'static str, &'static str)] {
         // The operator mounts this key into conf.d. It has no password, because that format cannot
         // hold every one.
-        static FOR_OPERATOR: LazyLock<[(String, SecretField); 1]> = LazyLock::new(|| {
-            let content = SecretField::Text("# start-gate sets the default user.\n");
-            [("default_user.conf".to_owned(), content)]
-        });
-
         if self.uses_operator() {
-            return &*FOR_OPERATOR;
+            return &[("default_user.conf", "# start-gate sets the default user.\n")];
         }
-        self.chart.custom().map_or(&[], |custom| &custom.names.secret_keys)
+        &[]
     }
 }
 
@@ -209,21 +195,17 @@ impl Profile {
         match &self.chart {
             ChartRef::Builtin => builtin::values(self),
             ChartRef::External(chart) => values::values(self, chart, parallel),
+            ChartRef::Unknown => Value::Object(self.values.clone()),
         }
     }
 
     /// The values for Helm's standard input, with placeholders where secrets are filled in.
-    pub fn values_for_stdin(&self, values: &Value) -> Vec<StdinPart> {
-        let secrets = self.chart.external().map(ExternalChart::secret_values).unwrap_or_default();
-        values::with_placeholders(values, &secrets)
-            .into_iter()
-            .map(|part| match part {
-                StdinPart::Text(json) if !references::names_in(&json).is_empty() => {
-                    StdinPart::JsonWithReferences(json)
-                }
-                other => other,
-            })
-            .collect()
+    pub fn values_for_stdin(values: &Value) -> Vec<StdinPart> {
+        let json = values.to_string();
+        if references::names_in(&json).is_empty() {
+            return vec![StdinPart::Text(json)];
+        }
+        vec![StdinPart::JsonWithReferences(json)]
     }
 
     /// The names of all secrets that `values:` refers to, including the password and the cookie.
@@ -246,9 +228,7 @@ impl Profile {
         let chart = self.chart.external()?;
 
         let mut values = self.chart_values_for(Some(true));
-        if let Some(policy) = chart.policy() {
-            set(&mut values, &policy, PARALLEL.into());
-        }
+        set(&mut values, &[POLICY], PARALLEL.into());
         for (path, field) in chart.profile_values() {
             if field == ProfileField::Replicas {
                 set(&mut values, &path, replicas.into());

@@ -3,10 +3,7 @@
 use serde_json::{Value, json};
 
 use super::builtin;
-use crate::chart::{
-    CONTAINER, ChartRef, ExternalChart, RenderedNames, ResourceNames, ValuesLayout,
-};
-use crate::error::Failure;
+use crate::chart::{CONTAINER, ChartRef, ExternalChart, RenderedNames, ResourceNames};
 use crate::profile::Profile;
 
 /// The user id of the official image. Helper pods use it if the StatefulSet sets no user.
@@ -81,24 +78,7 @@ impl Profile {
         services.chain([("StatefulSet".to_owned(), stateful_set)]).collect()
     }
 
-    /// Takes the names of a custom chart from the objects that it renders. Returns whether one of
-    /// them runs the profile's image. Other charts have their names in mqctl's tables.
-    pub(crate) fn read_names(&mut self, objects: &[Value]) -> Result<bool, Failure> {
-        let secret = self.names().secret;
-        let ChartRef::External(ExternalChart { dialect: ValuesLayout::Custom(custom), .. }) =
-            &mut self.chart
-        else {
-            return Ok(true);
-        };
-
-        let names =
-            RenderedNames::read(objects, self.release.as_str(), &self.image.repository, &secret)?;
-        let runs_image = names.is_some();
-        custom.names = names.unwrap_or_default();
-        Ok(runs_image)
-    }
-
-    /// The names that the chart renders. Only those of a custom chart come from Helm.
+    /// The names that the chart renders.
     fn chart_names(&self) -> RenderedNames {
         if let Some(discovered) = &self.discovered {
             return discovered.names.clone();
@@ -110,11 +90,10 @@ impl Profile {
             }
             ChartRef::Builtin => return builtin::names(self.release.as_str()),
             ChartRef::External(chart) => chart,
+            // Only a discovered release has it.
+            ChartRef::Unknown => return RenderedNames::default(),
         };
-        let table = match &chart.dialect {
-            ValuesLayout::Family(family) => family.table(),
-            ValuesLayout::Custom(custom) => return custom.names.clone(),
-        };
+        let table = chart.family.table();
 
         let name = full_name(self, chart);
         let paths = table.paths(chart.parsed_version());

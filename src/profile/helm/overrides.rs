@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::chart::families::table::Path;
 use crate::chart::version::{Version, VersionRange, from};
-use crate::chart::{self, ChartRef, ExternalChart, PARALLEL, POLICY, ValuesLayout};
+use crate::chart::{self, ChartRef, ExternalChart, PARALLEL, POLICY};
 use crate::profile::Profile;
 use crate::system::yaml;
 use crate::ui::page::{Page, Table};
@@ -68,7 +68,7 @@ impl Profile {
     /// existing StatefulSet creates its pods at once. It is `None` for a first installation.
     pub(crate) fn overrides(&self, parallel: Option<bool>) -> Vec<Override> {
         let Some(chart) = self.chart.external() else { return Vec::new() };
-        let Some(family) = chart.family() else { return Vec::new() };
+        let family = chart.family;
         let version = chart.parsed_version();
         let mut overrides = Vec::new();
 
@@ -106,21 +106,25 @@ impl Profile {
 
     /// Why all pods should be created at once, unless the profile itself sets the policy.
     pub(crate) fn parallel_reason(&self) -> Option<&'static str> {
-        let sets_policy = self
-            .chart
-            .external()
-            .is_some_and(|chart| chart.family().is_none() || self.values.contains_key(POLICY));
+        let sets_policy = match self.chart {
+            ChartRef::Builtin => false,
+            ChartRef::External(_) => self.values.contains_key(POLICY),
+            ChartRef::Unknown => true,
+        };
         (!sets_policy && self.is_parallel()).then_some(DEADLOCK)
     }
 
     /// Whether the chart creates all pods at once in a first installation. An existing StatefulSet
     /// may differ.
     pub fn is_parallel(&self) -> bool {
-        let ChartRef::External(chart) = &self.chart else { return true };
-        let table = match &chart.dialect {
-            ValuesLayout::Family(family) => family.table(),
-            ValuesLayout::Custom(custom) => return custom.names.parallel,
+        let chart = match &self.chart {
+            ChartRef::Builtin => return true,
+            ChartRef::External(chart) => chart,
+            ChartRef::Unknown => {
+                return self.discovered.as_ref().is_some_and(|it| it.names.parallel);
+            }
         };
+        let table = chart.family.table();
         if let Some(policy) = self.values.get(POLICY) {
             return policy == PARALLEL;
         }

@@ -360,7 +360,7 @@ fn recovery_revision_forces_only_some_pods() {
 #[test]
 fn requires_the_family_if_it_is_unclear() {
     let unknown = mistakes_with(CHART, None, "16.0.16");
-    let words = "stable, bitnami, cloudpirates, groundhog2k or custom";
+    let words = "stable, bitnami, cloudpirates or groundhog2k";
     assert_eq!(
         unknown,
         [format!("3:8 chart.dialect: missing, and the family is unknown: {words}")]

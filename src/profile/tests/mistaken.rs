@@ -191,23 +191,12 @@ fn rejects_impossible_values() {
         ),
         (
             "image: {repository: a, tag: b}\nchart: {ref: acme/mq, version: 1.0.0, dialect: ha}",
-            "4:48 chart.dialect: expected stable, bitnami, cloudpirates, groundhog2k or custom, \
+            "4:48 chart.dialect: expected stable, bitnami, cloudpirates or groundhog2k, \
              found `ha`",
-        ),
-        (
-            "image: {repository: a, tag: b}\nchart: {ref: acme/mq, version: 1.0.0, dialect: \
-             custom}",
-            "4:8 chart.custom: missing: name the chart's values under `keys`",
         ),
         (
             "chart: {dialect: stable}",
             "3:18 chart.dialect: the built-in chart has no dialect; delete this key",
-        ),
-        (
-            "chart: {custom: {keys: {replicas: a, storageSize: b, image: c, passwordSecret: d, \
-             cookieSecret: d}}}",
-            "3:9 chart.custom: only a chart of `dialect: custom` has it; set that, or delete this \
-             key",
         ),
         (
             "image: {repository: 'rabbitmq:4'}",

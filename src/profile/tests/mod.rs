@@ -9,7 +9,6 @@ use crate::chart::{ChartMetadata, ChartRef, ChartRequest, EmbeddedChart, LookupE
 
 mod any_text;
 mod charts;
-mod custom;
 mod described;
 mod drafts;
 mod mistaken;

@@ -5,13 +5,11 @@ use std::path::{Component, Path, PathBuf};
 use schemars::JsonSchema;
 use serde_json::Value;
 
-use super::custom_chart::{self, RawCustomChart};
 use super::raw::RawProfile;
 use super::section::{Expected, Section};
 use crate::chart::{
-    BUILTIN_VERSION, CUSTOM, ChartFamily, ChartLocation, ChartMetadata, ChartRef, ChartRequest,
-    DeclaredFamily, EmbeddedChart, ExportedChart, ExternalChart, LookupError, ValuesLayout,
-    reference,
+    BUILTIN_VERSION, ChartFamily, ChartLocation, ChartMetadata, ChartRef, ChartRequest,
+    EmbeddedChart, ExportedChart, ExternalChart, LookupError, reference,
 };
 use crate::profile::errors::Diagnostics;
 use crate::profile::schema::{EMBEDDED_CHART, LOCAL_CHART, NOT_BLANK, remote_chart};
@@ -44,11 +42,8 @@ pub(super) struct RawChart<'a> {
     version: Option<&'a str>,
 
     /// Family of the chart. Needed only if mqctl does not recognize the chart.
-    #[schemars(extend("enum" = dialects(), "examples" = ["bitnami"]))]
+    #[schemars(extend("enum" = ChartFamily::ALL.map(ChartFamily::as_str), "examples" = ["bitnami"]))]
     dialect: Option<&'a str>,
-
-    /// The values of a chart that belongs to no known family.
-    pub(super) custom: Option<RawCustomChart<'a>>,
 }
 
 impl<'a> RawChart<'a> {
@@ -65,7 +60,6 @@ impl<'a> RawChart<'a> {
             reference: section.text("ref", Expected::Text, errors),
             version: section.text("version", Expected::Text, errors),
             dialect: section.text("dialect", Expected::Form(&known_dialects()), errors),
-            custom: RawCustomChart::read(&section, errors),
         }
     }
 }
@@ -86,10 +80,6 @@ pub(super) fn resolve(
 ) -> Option<ResolvedChart> {
     let has_dialect = file.chart.dialect.is_some();
     let declared = file.chart.dialect.and_then(|word| parse_dialect(word, errors));
-    if file.chart.custom.is_some() && declared != Some(DeclaredFamily::Custom) {
-        let text = "only a chart of `dialect: custom` has it; set that, or delete this key";
-        errors.at_key(&["chart", "custom"], text);
-    }
 
     let reference = file.chart.reference.unwrap_or(DEFAULT_REFERENCE);
     if let Some(embedded) = EmbeddedChart::from_reference(reference) {
@@ -168,43 +158,30 @@ fn require_exact_version(file: &RawProfile, errors: &mut Diagnostics) -> Option<
     None
 }
 
-fn parse_dialect(word: &str, errors: &mut Diagnostics) -> Option<DeclaredFamily> {
-    if word == CUSTOM {
-        return Some(DeclaredFamily::Custom);
-    }
-
+fn parse_dialect(word: &str, errors: &mut Diagnostics) -> Option<ChartFamily> {
     let family = ChartFamily::from_name(word);
     if family.is_none() {
         let text = format!("expected {}, found `{}`", known_dialects(), sanitize(word));
         errors.at_value(&DIALECT, text);
     }
-    family.map(DeclaredFamily::Family)
-}
-
-/// The valid values of `chart.dialect`.
-fn dialects() -> Vec<&'static str> {
-    ChartFamily::ALL.into_iter().map(ChartFamily::as_str).chain([CUSTOM]).collect()
+    family
 }
 
 /// The valid values of `chart.dialect`, as a part of a message.
 fn known_dialects() -> String {
-    format!("{} or {CUSTOM}", ChartFamily::ALL.map(ChartFamily::as_str).join(", "))
+    let [others @ .., last] = ChartFamily::ALL.map(ChartFamily::as_str);
+    format!("{} or {last}", others.join(", "))
 }
 
-/// Finds out what the chart at this location is: a copy of the built-in chart, a chart of a known
-/// family, or a custom chart.
+/// Finds out what the chart at this location is: a copy of the built-in chart, or a chart of a
+/// known family.
 fn identify(
     file: &RawProfile,
     location: ChartLocation,
-    declared: Option<DeclaredFamily>,
+    declared: Option<ChartFamily>,
     lookup: ChartLookupFn<'_>,
     errors: &mut Diagnostics,
 ) -> Option<ResolvedChart> {
-    let custom = match declared {
-        Some(DeclaredFamily::Custom) => custom_chart::check(file, errors),
-        _ => None,
-    };
-
     let request = ChartRequest {
         inferred: location.infer_metadata(file.chart.version, declared),
         location,
@@ -229,14 +206,8 @@ fn identify(
         });
     }
 
-    let dialect = match declared {
-        Some(DeclaredFamily::Family(family)) => ValuesLayout::Family(family),
-        Some(DeclaredFamily::Custom) => ValuesLayout::Custom(Box::new(custom?)),
-        None => ValuesLayout::Family(metadata.dialect?),
-    };
-    if let ValuesLayout::Family(family) = dialect
-        && let Some(reason) = family.unsupported_version(&metadata.version, declared.is_some())
-    {
+    let family = declared.or(metadata.dialect)?;
+    if let Some(reason) = family.unsupported_version(&metadata.version, declared.is_some()) {
         errors.at_value(if declared.is_some() { &DIALECT } else { &REF }, reason);
     }
 
@@ -244,7 +215,7 @@ fn identify(
         location: request.location,
         name: metadata.name,
         version: metadata.version,
-        dialect,
+        family,
         metadata_error: metadata.metadata_error,
         contents: metadata.contents,
     };

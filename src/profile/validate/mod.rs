@@ -22,7 +22,6 @@ pub(super) use users::read_users;
 mod backup;
 pub(crate) mod chart;
 pub(crate) mod credentials;
-mod custom_chart;
 mod expose;
 mod image;
 mod image_layout;
@@ -213,15 +212,6 @@ fn warnings(file: &RawProfile, profile: &Profile) -> Vec<Warning> {
     }
     warnings.extend(expose::warnings(profile));
     warnings.extend(values::missing_switch_warnings(profile));
-
-    for secret in profile.chart.plain_secrets() {
-        let text = format!(
-            "the chart takes the {secret} as a value, and helm keeps values in its record of each \
-             revision"
-        );
-        warnings.push(Warning::new(format!("chart.custom.keys.{}", secret.key()), text));
-    }
-
     warnings.extend(image_layout::warning(profile));
     warnings.extend(values::warnings(profile));
     warnings.extend(dropped_plugins(profile));

@@ -306,8 +306,8 @@ impl<'a> Section<'a> {
         errors.at_value(&self.path(key), text);
     }
 
-    /// Describes a value for a message. Below `credentials`, `users` and the keys of a custom
-    /// chart, it names only the type, because a user may have written a secret there.
+    /// Describes a value for a message. Below `credentials` and `users`, it names only the type,
+    /// because a user may have written a secret there.
     fn describe(&self, key: &str, value: &Value) -> String {
         let kind = match value {
             Value::Null => return "nothing".to_owned(),
@@ -319,8 +319,7 @@ impl<'a> Section<'a> {
         };
 
         let path = self.path(key);
-        let may_be_secret = matches!(path[0], "credentials" | "users")
-            || path.starts_with(&["chart", "custom", "keys"]);
+        let may_be_secret = matches!(path[0], "credentials" | "users");
         match self.document.plain(&path).or(value.as_str()) {
             Some(written) if !may_be_secret => format!("`{}`", yaml::sanitize(written)),
             _ => kind.to_owned(),

@@ -212,7 +212,7 @@ impl Search<'_> {
             self.refuse(None, "-setcookie", Some(COOKIE));
         }
         if words.contains(&"-mnesia") {
-            self.refuse(None, "-mnesia", self.data_folder_problem());
+            self.refuse(None, "-mnesia", Some(DATA));
         }
         if words.contains(&"-rabbit") {
             if let Some(user) = argument_value(&words, "default_user") {
@@ -258,7 +258,7 @@ impl Search<'_> {
             return (user == self.profile.username && value == "true").then_some(LOOPBACK);
         }
         if key.ends_with(".data_dir") {
-            return self.data_folder_problem();
+            return Some(DATA);
         }
 
         let is_template = value.starts_with("{{") || value == "CHANGEME" || is_reference(value);
@@ -276,12 +276,6 @@ impl Search<'_> {
         }
     }
 
-    /// A custom chart may move the broker's data, because the profile describes where its volume
-    /// is.
-    fn data_folder_problem(&self) -> Option<&'static str> {
-        self.profile.chart.custom().is_none().then_some(DATA)
-    }
-
     fn user_problem(&self, name: &str) -> Option<&'static str> {
         (name != self.profile.username)
             .then_some("the profile has another user; set `credentials.username`, and delete this")
@@ -291,9 +285,7 @@ impl Search<'_> {
     fn contradicts_discovery(&self, key: &str, value: &str) -> bool {
         let (backend, prefix) = match self.profile.chart {
             ChartRef::Builtin => ("classic", "classic_config"),
-            ChartRef::External(chart) if chart.family().is_some() => ("k8s", "k8s"),
-            // A custom chart may need all of these settings in its values.
-            ChartRef::External(_) => return false,
+            ChartRef::External(_) | ChartRef::Unknown => ("k8s", "k8s"),
         };
 
         match key {
@@ -313,7 +305,7 @@ impl Search<'_> {
         match key {
             "default_user" => self.user_problem(value),
             "default_pass" => Some(PASSWORD),
-            "data_dir" => self.data_folder_problem(),
+            "data_dir" => Some(DATA),
             "cluster_nodes" | "cluster_formation" => Some(DISCOVERY),
             _ => None,
         }
@@ -348,7 +340,7 @@ impl Search<'_> {
             | "MNESIA_BASE"
             | "MNESIA_DIR"
             | "QUORUM_DIR"
-            | "STREAM_DIR" => self.data_folder_problem(),
+            | "STREAM_DIR" => Some(DATA),
             _ => ports::closed_by_variable(name, value, self.profile.chart),
         }
     }

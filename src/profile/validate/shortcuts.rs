@@ -8,7 +8,7 @@ use super::known_names::plugin_mistake;
 use super::raw::RawProfile;
 use super::section::{Expected, Section};
 use super::tls::RawTls;
-use crate::chart::families::table::{Path, PluginFormat};
+use crate::chart::families::table::{Path, PluginFormat, ShortcutValues};
 use crate::chart::{self, ChartRef};
 use crate::profile::default_queue_type::{self, DefaultQueueType};
 use crate::profile::errors::Diagnostics;
@@ -127,47 +127,39 @@ struct RequestedValue {
 }
 
 fn requested_values(file: &RawProfile, release: &str, chart: &ChartRef) -> Vec<RequestedValue> {
-    let table = chart.shortcuts();
+    let Some(table) = chart.shortcuts() else { return Vec::new() };
     let mut requested = Vec::new();
 
     if let Some(resources) = file.resources {
         requested.push(RequestedValue {
             field: &["resources"],
-            path: table
-                .map(|table| table.resources)
-                .ok_or("the chart's value for the container's resources"),
+            path: Ok(table.resources),
             content: Value::Object(resources.clone()),
         });
     }
 
     if !file.plugins.is_empty() {
-        let content = match table.map(|table| table.plugin_format) {
-            Some(PluginFormat::Text { default }) => {
+        let content = match table.plugin_format {
+            PluginFormat::Text { default } => {
                 let mut plugins = vec![default];
                 plugins.extend(file.plugins.iter().copied().filter(|plugin| *plugin != default));
                 json!(plugins.join(" "))
             }
-            _ => json!(file.plugins),
+            PluginFormat::List => json!(file.plugins),
         };
-        requested.push(RequestedValue {
-            field: &["plugins"],
-            path: table.map(|table| table.plugins).ok_or("the chart's value for enabled_plugins"),
-            content,
-        });
+        requested.push(RequestedValue { field: &["plugins"], path: Ok(table.plugins), content });
     }
 
     if let Some(configuration) = file.configuration {
         requested.push(RequestedValue {
             field: &["configuration"],
-            path: table
-                .map(|table| table.configuration)
-                .ok_or("the chart's value for rabbitmq.conf"),
+            path: Ok(table.configuration),
             content: configuration.into(),
         });
     }
 
     requested.extend(queue_type_value(file, chart));
-    requested.extend(tls_values(&file.tls, release, chart));
+    requested.extend(tls_values(&file.tls, release, chart, table));
     requested
 }
 
@@ -186,17 +178,19 @@ fn queue_type_value(file: &RawProfile, chart: &ChartRef) -> Option<RequestedValu
     Some(RequestedValue { field: PATH, path, content: queue_type.as_str().into() })
 }
 
-fn tls_values(tls: &RawTls, release: &str, chart: &ChartRef) -> Vec<RequestedValue> {
+fn tls_values(
+    tls: &RawTls,
+    release: &str,
+    chart: &ChartRef,
+    table: &ShortcutValues,
+) -> Vec<RequestedValue> {
     let mut requested = Vec::new();
 
     let generated = tls.is_generated.then(|| generated_secret(release));
     if let Some(secret) = tls.secret.or(generated.as_deref()) {
         requested.push(RequestedValue {
             field: if tls.is_generated { &["tls", "generate"] } else { &["tls", "secret"] },
-            path: match chart.shortcuts() {
-                Some(table) => table.tls_secret,
-                None => Err("the chart's values for TLS"),
-            },
+            path: table.tls_secret,
             content: secret.into(),
         });
     }

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use crate::canaries::{self, in_many_forms};
 use crate::harness::environment::Helm;
 use crate::harness::family::Family;
-use crate::harness::family::{BY_VALUE, custom_chart};
 use crate::harness::findings::{DOCTOR, codes};
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
@@ -22,14 +21,14 @@ const OF_SHOVEL: &str = "CanaryOfAShovel2";
 
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Setup::family(Family::Custom, Helm::Four, 1)
+        Setup::family(Family::Bitnami, Helm::Four, 1)
             .test("bundle: no secret, and the same findings", masked_and_replayed),
     ]
 }
 
 fn masked_and_replayed(world: &mut World) {
-    // This chart takes the secrets as values, so they are in Helm's record.
-    world.set_field("/chart", custom_chart(&BY_VALUE));
+    // A value that refers to a secret puts it into Helm's record.
+    world.set_field("/values/podAnnotations", json!({"note": "(mqctl-secret password)"}));
     std::fs::write(world.secrets_file(), format!("erlangCookie: {COOKIE}\npassword: {PASSWORD}\n"))
         .unwrap();
     std::fs::set_permissions(world.secrets_file(), std::fs::Permissions::from_mode(0o600)).unwrap();

@@ -30,7 +30,6 @@ pub(super) fn tests() -> Vec<Test> {
         test("version 8 of Bitnami", Family::Bitnami8, Helm::Three, 1).long(),
         test("cloudpirates", Family::CloudPirates, Helm::Four, 1).long(),
         test("groundhog2k", Family::Groundhog2k, Helm::Three, 1).long(),
-        test("custom", Family::Custom, Helm::Three, 1).long(),
     ]
 }
 
@@ -50,20 +49,9 @@ fn journey(world: &mut World, family: Family) {
 
 fn take_over(world: &World, family: Family) {
     let pods = world.namespace.pods();
-    if family == Family::Custom {
-        // mqctl cannot write the profile for an unknown chart. The suite has described the chart in
-        // its own.
-        plain_helm::init(world, "other")
-            .expect(78)
-            .assert_stderr(&["dialect: custom", "mqctl credentials adopt other"]);
-        assert_hidden(
-            &world.mqctl(&["credentials", "adopt", NAME, "--yes", "-vv"]).expect(0).everything(),
-        );
-    } else {
-        plain_helm::take_over(world);
-        let again = plain_helm::init(world, NAME).expect(0);
-        assert!(again.stdout.contains("nothing to write"), "{}", again.summary());
-    }
+    plain_helm::take_over(world);
+    let again = plain_helm::init(world, NAME).expect(0);
+    assert!(again.stdout.contains("nothing to write"), "{}", again.summary());
     assert_eq!(world.credentials().agree().password(), PASSWORD);
 
     let plan = world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(2);
@@ -88,9 +76,7 @@ fn first_plan(family: Family) -> &'static [&'static str] {
             "env[ERLANG_COOKIE].valueFrom",
             "startupProbe.failureThreshold: 75",
         ],
-        Family::Custom => {
-            &["keep Secret mq-login", "the pods restart to read", "delete Secret mq-login"]
-        }
+        Family::Custom => unreachable!("it has no profile"),
     }
 }
 
@@ -98,10 +84,7 @@ fn first_plan(family: Family) -> &'static [&'static str] {
 /// release.
 fn first_upgrade(world: &World, family: Family) {
     let before = world.namespace.pods();
-    // mqctl cannot tell what else the Secret of an unknown chart holds, so its removal needs the
-    // name.
-    let consent = if family == Family::Custom { "--confirm=mq" } else { "--yes" };
-    let run = world.start(&["upgrade", NAME, consent, "-v"]);
+    let run = world.start(&["upgrade", NAME, "--yes", "-v"]);
     if let [_, .., last] = &before[..] {
         world
             .namespace
@@ -116,8 +99,7 @@ fn first_upgrade(world: &World, family: Family) {
     assert_hidden(&run.wait(STEP).expect(0).everything());
 
     assert_all_replaced(&before, &world.namespace.pods());
-    let own_secret =
-        world.namespace.object("secret", if family == Family::Custom { "mq-login" } else { NAME });
+    let own_secret = world.namespace.object("secret", NAME);
     // The chart of CloudPirates tells Helm to keep its Secret.
     assert_eq!(own_secret.is_null(), family != Family::CloudPirates, "{own_secret:#}");
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);

@@ -22,7 +22,7 @@ pub(crate) enum Family {
     Bitnami8,
     CloudPirates,
     Groundhog2k,
-    /// A chart of no known family. The profile describes it, and its probes log in.
+    /// A chart of no known family. Only discovery can work with it.
     Custom,
 }
 
@@ -65,10 +65,7 @@ impl Family {
 
     /// Sets chart, image and values in the profile.
     pub(crate) fn set_chart(self, world: &mut World) {
-        let chart = match self {
-            Self::Custom => custom_chart(&BY_SECRET),
-            known => json!({"ref": known.chart(world)}),
-        };
+        let chart = json!({"ref": self.chart(world)});
         let (repository, tag) = self.image(world.profile["image"]["tag"].as_str().expect("a tag"));
 
         world.set_field("/chart", chart);
@@ -169,24 +166,6 @@ impl Family {
 
 fn listed<const N: usize>(variables: [(&str, &str); N]) -> Value {
     variables.map(|(name, value)| json!({"name": name, "value": value})).into_iter().collect()
-}
-
-/// The values that pass the secrets to the chart of no known family.
-pub(crate) const BY_SECRET: [(&str, &str); 2] =
-    [("passwordSecret", "login.secret"), ("cookieSecret", "login.secret")];
-pub(crate) const BY_VALUE: [(&str, &str); 2] =
-    [("password", "login.password"), ("erlangCookie", "login.cookie")];
-
-/// The chart of no family, with the values that the profile names.
-pub(crate) fn custom_chart(secrets: &[(&str, &str)]) -> Value {
-    let mut keys = json!({
-        "replicas": "nodes", "image": "image", "storageClass": "disk.class", "storageSize": "disk.size",
-        "username": "login.name", "forceBoot": "recovery.force", "podManagementPolicy": "pods.policy",
-    });
-    for (key, value) in secrets {
-        keys[key] = json!(value);
-    }
-    json!({"ref": format!("{LOOK_ALIKES}/custom-like"), "version": "1.2.0", "dialect": "custom", "custom": {"keys": keys}})
 }
 
 pub(crate) fn custom_values() -> Value {

@@ -175,9 +175,7 @@ fn helmfile(world: &mut World) {
 
 fn families(world: &mut World) {
     world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
-    for family in
-        [Family::Stable, Family::Bitnami, Family::CloudPirates, Family::Groundhog2k, Family::Custom]
-    {
+    for family in [Family::Stable, Family::Bitnami, Family::CloudPirates, Family::Groundhog2k] {
         family.set_chart(world);
         assert!(
             export(world, "manifests", &[]).contains("mq-mqctl-credentials"),

@@ -133,9 +133,6 @@ fn gives_the_same_findings_for_other_charts() {
         assert_same_findings(&probed(with_record(BUDGET, "deployed")), &["prodmq"])
             .contains("RECORD-API")
     );
-    let world = probed(World::installed());
-    custom::speak(&world, custom::BY_SECRET);
-    assert!(assert_same_findings(&world, &["prodmq"]).contains("3 of 3 brokers run"));
 }
 
 #[test]

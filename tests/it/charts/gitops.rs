@@ -201,18 +201,6 @@ fn refuses_to_export_a_chart_that_generates_secrets() {
 }
 
 #[test]
-fn refuses_to_export_secrets_as_values() {
-    let world = World::with_secrets();
-    custom::speak(&world, custom::BY_VALUE);
-    assert_snapshot!(world.run(&arguments("values", &[])).assert_exit(65).output(), @"
-    $ mqctl export prodmq values   [exit 65]
-    error: profiles/prodmq.yaml: the chart takes the password and the Erlang cookie from its values, and an export must not contain secrets
-    hint: under `chart.custom.keys`, name its values for an existing Secret: `passwordSecret` and `cookieSecret`
-    hint: mqctl migrate prodmq --chart builtin   # if the chart has no such values
-    ");
-}
-
-#[test]
 fn an_unreachable_cluster_is_no_new_installation() {
     let world = World::new();
     world.respond("kubectl *", 1, "", "Unable to connect to the server: EOF");

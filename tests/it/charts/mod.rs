@@ -1,8 +1,6 @@
-//! The built-in chart, the families of external charts, and custom charts.
+//! The built-in chart and the families of external charts.
 
 mod builtin;
-pub mod custom;
-mod custom_layout;
 mod export;
 pub mod external;
 mod families;

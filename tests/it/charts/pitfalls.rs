@@ -3,7 +3,6 @@
 
 use serde_json::{Value, json};
 
-use crate::charts::custom::{self, BY_VALUE};
 use crate::charts::external::{release, speak};
 use crate::harness::objects::{self, COOKIE, PASSWORD, base64};
 use crate::harness::plain_helm::{self, FILE, text};
@@ -90,14 +89,6 @@ fn keeps_digits_as_text() {
             assert!(secret.contains(&format!(":\"{kept}\"")), "{family}: {secret}");
         }
     }
-    let world = World::with_secrets();
-    world.secrets_file(cookie, password);
-    custom::speak(&world, BY_VALUE);
-    let values = fed(&world.run(&["install", "prodmq", "--yes"]).assert_exit(0), "--install");
-    assert_eq!(
-        (&values["login"]["password"], &values["login"]["cookie"]),
-        (&json!(password), &json!(cookie))
-    );
 }
 
 /// 3: the chart puts the password into a URL, a sed script, or a shell command without quotes.

@@ -245,6 +245,26 @@ fn rejects_an_unclear_chart_family_in_a_pipeline() {
 }
 
 #[test]
+fn installs_a_customized_copy_of_a_known_chart() {
+    let world = World::with_secrets();
+    let original = concat!(env!("CARGO_MANIFEST_DIR"), "/charts/bitnami-like/values.yaml");
+    let values = std::fs::read_to_string(original).unwrap();
+    std::fs::create_dir(world.path("work/profiles/fork")).unwrap();
+    world.write("work/profiles/fork/Chart.yaml", "name: acme-mq\nversion: 16.0.16-acme.1\n");
+    world.write("work/profiles/fork/values.yaml", &format!("{values}acme: {{team: shop}}\n"));
+    world.profile("prodmq", &profile("ref: ./fork"));
+
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+
+    let install = run.calls.iter().rfind(|call| call.args.contains(&"--install".into())).unwrap();
+    assert!(install.args.contains(&"profiles/fork".into()), "{run}");
+    assert!(
+        install.stdin.contains(r#""existingErlangSecret":"prodmq-mqctl-credentials""#),
+        "{run}"
+    );
+}
+
+#[test]
 fn asks_for_an_unclear_chart_family_at_a_terminal() {
     let ask = |keys: &str| {
         let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());

@@ -4,7 +4,7 @@
 use insta::assert_snapshot;
 use serde_json::{Value, json};
 
-use crate::charts::custom::{BY_SECRET, speak};
+use crate::charts::external::speak;
 use crate::harness::objects::{self, PODS};
 use crate::harness::world::World;
 use crate::recover::{deadlock, stateful_set};
@@ -19,9 +19,9 @@ fn set(change: impl Fn(&mut Value)) -> Value {
 }
 
 /// A deadlocked cluster whose volumes have other names than the profile expects.
-fn custom(change: impl Fn(&mut Value)) -> World {
+fn deadlocked(change: impl Fn(&mut Value)) -> World {
     let world = deadlock();
-    speak(&world, BY_SECRET);
+    speak(&world, "stable", "");
     world.object("statefulset.prodmq", &set(change));
     world
 }
@@ -33,19 +33,19 @@ fn named_otherwise(set: &mut Value) {
 #[test]
 fn rejects_a_wrong_volume_claim_template() {
     for verb in [&["recover", "prodmq", "--strategy", "auto", "--yes"][..], &["doctor", "prodmq"]] {
-        let run = custom(named_otherwise).run(verb).assert_exit(65);
+        let run = deadlocked(named_otherwise).run(verb).assert_exit(65);
         run.assert_unchanged();
         let words = "profiles/prodmq.yaml: this chart has `data` as claimTemplate, but StatefulSet `prodmq` has logs or mq-data; nothing was changed\n\
                      hint: name the chart and the version that created it: `chart.ref` and `chart.version`";
         assert!(run.stderr.contains(words), "{run}");
     }
-    custom(|_| ()).run(&["recover", "prodmq"]).assert_exit(64);
+    deadlocked(|_| ()).run(&["recover", "prodmq"]).assert_exit(64);
 }
 
 #[test]
 fn rejects_a_wrong_container_or_headless_service() {
     let said = |change: &dyn Fn(&mut Value)| {
-        custom(change).run(&["recover", "prodmq"]).assert_exit(65).stderr
+        deadlocked(change).run(&["recover", "prodmq"]).assert_exit(65).stderr
     };
     assert_snapshot!(said(&|set| set["spec"]["template"]["spec"]["containers"][0]["name"] = "broker".into()), @"
     error: profiles/prodmq.yaml: this chart has `rabbitmq` as container, but StatefulSet `prodmq` has broker; nothing was changed
@@ -62,7 +62,7 @@ fn rejects_a_wrong_container_or_headless_service() {
 fn rejects_a_wrong_release_label() {
     let labelled = |label: &str| {
         let labels = json!({"app": "mq", label: "prodmq"});
-        custom(move |set| set["spec"]["template"]["metadata"] = json!({"labels": labels}))
+        deadlocked(move |set| set["spec"]["template"]["metadata"] = json!({"labels": labels}))
     };
     let said = labelled("helm").run(&["recover", "prodmq"]).assert_exit(65).stderr;
     assert!(
@@ -71,7 +71,7 @@ fn rejects_a_wrong_release_label() {
         ),
         "{said}"
     );
-    let run = custom(|set| {
+    let run = deadlocked(|set| {
         set["spec"]["selector"] = json!({"matchLabels": {"app": "mq", "helm": "prodmq"}});
     });
     assert!(
@@ -94,7 +94,7 @@ fn rejects_a_statefulset_of_another_chart_family() {
 #[test]
 fn checks_the_rendered_chart_before_the_first_install() {
     let world = World::with_secrets();
-    speak(&world, BY_SECRET);
+    speak(&world, "stable", "");
     let render = |change: fn(&mut Value)| {
         let mut set = set(change);
         set["metadata"]["namespace"] = "rabbitmq".into();

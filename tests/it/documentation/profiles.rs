@@ -36,7 +36,7 @@ fn prodmq_installs_from_a_fresh_checkout() {
 fn yaml_blocks_are_valid_profiles() {
     let world = World::new();
     std::fs::create_dir(world.path("work/profiles/charts")).unwrap();
-    symlink(format!("{CHARTS}/custom-like"), world.path("work/profiles/charts/mq")).unwrap();
+    symlink(format!("{CHARTS}/bitnami-like"), world.path("work/profiles/charts/mq")).unwrap();
     world.write("work/profiles/prodmq.definitions.json", r#"{"vhosts": [{"name": "shop"}]}"#);
     for (part, file) in [("chart", "Chart.yaml"), ("values", "values.yaml")] {
         let text = Page::read(&format!("tests/charts/bitnami-like/{file}")).0;

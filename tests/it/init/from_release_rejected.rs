@@ -294,9 +294,8 @@ fn never_quotes_values_from_helm_output() {
     assert!(said.contains("`helm get values` printed no valid JSON"), "{said}");
 }
 
-/// mqctl derives it from the release, and the user adds it to the profile.
 #[test]
-fn prints_a_description_for_an_unknown_chart() {
+fn refuses_an_unknown_chart() {
     let mut family = bitnami();
     family.given =
         json!({"nodes": 3, "login": {"name": "user", "password": PASSWORD, "cookie": COOKIE}});
@@ -306,7 +305,7 @@ fn prints_a_description_for_an_unknown_chart() {
         ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/custom-like", "--yes"];
     assert_snapshot!(refused(&world, &init, 78), @"
     error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not know; nothing was changed
-    hint: write profiles/shop.yaml with `chart.dialect: custom`: see mqctl's docs/other-charts.md
-    hint: mqctl credentials adopt shop   # then mqctl plan shop
+    hint: mqctl status prodmq   # needs no profile, and neither do doctor, recover and backup
+    hint: mqctl migrate prodmq   # moves it to a chart that mqctl manages
     ");
 }

@@ -39,7 +39,6 @@ pub const ASKED: Manifests<'_> = Manifests {
     base: "/var/lib/rabbitmq/mnesia",
     family: "builtin",
     secret: Some("prodmq-mqctl-credentials"),
-    secret_keys: &[],
 };
 
 pub fn told(family: &str, base: &str, objects: &[Value]) -> Vec<LintWarning> {

@@ -1,6 +1,5 @@
 //! The Secrets from which the pods take cookie and password, according to the rendered chart.
 
-use mqctl::chart::SecretField;
 use mqctl::diagnosis::lint::{Manifests, forecast};
 use mqctl::error::code::ErrorCode;
 use mqctl::kube::target::Target;
@@ -136,26 +135,4 @@ fn reports_a_broker_without_the_password_of_the_secret() {
         "{}",
         told[0].message
     );
-}
-
-#[test]
-fn accepts_secret_keys_of_the_profile() {
-    let secret_keys = [("broker-password".to_owned(), SecretField::Secret(SecretKind::Password))];
-    let mut objects = objects("stable");
-    for set in objects.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
-        broker(set)["env"] = json!([taken("own", "broker-password")]);
-    }
-    let asked = Manifests { objects: &objects, family: "custom", ..ASKED };
-    assert!(!mismatched(&asked), "nobody knows what that is");
-    assert!(mismatched(&Manifests { secret_keys: &secret_keys, ..asked }));
-    let own: Vec<Value> = objects
-        .iter()
-        .map(|one| {
-            serde_json::from_str(
-                &one.to_string().replace("\"own\"", "\"prodmq-mqctl-credentials\""),
-            )
-            .unwrap()
-        })
-        .collect();
-    assert!(!mismatched(&Manifests { objects: &own, secret_keys: &secret_keys, ..asked }));
 }

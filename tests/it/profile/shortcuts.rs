@@ -75,15 +75,6 @@ fn names_the_values_for_an_unsupported_shortcut() {
       5:1   `tls`       not supported for this chart; under `values:`, write `auth: {tls: {enabled: true, existingSecret: NAME}}`
     hint: mqctl profile schema   # a JSON Schema, for your editor
     ");
-    let custom = "chart: {ref: hub/mq, version: 1.0.0, dialect: custom, custom: {keys: \
-        {replicas: count, storageSize: size, image: image, passwordSecret: secret, cookieSecret: secret}}}\n";
-    assert_snapshot!(mistakes(&format!("{custom}{IMAGE}{COMMON}")), @"
-    error: profiles/prodmq.yaml has 3 mistakes
-      5:1   `resources`       not supported for this chart; under `values:`, write the chart's value for the container's resources
-      6:1   `plugins`         not supported for this chart; under `values:`, write the chart's value for enabled_plugins
-      7:1   `configuration`   not supported for this chart; under `values:`, write the chart's value for rabbitmq.conf
-    hint: mqctl profile schema   # a JSON Schema, for your editor
-    ");
 }
 
 #[test]

@@ -11,9 +11,7 @@ use serde_json::Value;
 
 use super::object_names;
 use super::redact::Redactor;
-use crate::chart::{
-    ChartFamily, ChartMetadata, ChartRef, Contents, ExternalChart, RenderedNames, ValuesLayout,
-};
+use crate::chart::{ChartFamily, ChartMetadata, Contents};
 use crate::context::Context;
 use crate::profile::discovered::Discovered;
 use crate::profile::{self, Profile, Release};
@@ -49,8 +47,6 @@ struct SavedChart {
     version: String,
     dialect: Option<String>,
     exported_digest: Option<String>,
-    /// The names that a custom chart renders.
-    names: Option<RenderedNames>,
     defaults: Value,
 }
 
@@ -96,7 +92,7 @@ impl SavedRelease {
         );
 
         let metadata = self.chart.metadata();
-        let mut profile = match self.discovered {
+        let profile = match self.discovered {
             Some(discovered) => {
                 ensure!(
                     (1..=256).contains(&discovered.replicas),
@@ -108,11 +104,6 @@ impl SavedRelease {
                 Ok(metadata.clone())
             })?,
         };
-        if let ChartRef::External(ExternalChart { dialect: ValuesLayout::Custom(custom), .. }) =
-            &mut profile.chart
-        {
-            custom.names = self.chart.names.unwrap_or_default();
-        }
 
         let kubeconfig = self.kubeconfig_flag.as_deref();
         let namespace = self.namespace_flag.as_deref();
@@ -154,9 +145,8 @@ impl SavedChart {
             (None, Some(chart)) => Self {
                 name: chart.name.clone(),
                 version: chart.version.clone(),
-                dialect: chart.family().map(|family| family.as_str().to_owned()),
+                dialect: Some(chart.family.as_str().to_owned()),
                 exported_digest: None,
-                names: profile.chart.custom().map(|custom| custom.names.clone()),
                 defaults: chart.contents.defaults.clone(),
             },
             (None, None) => Self::default(),

@@ -94,7 +94,7 @@ impl ComparisonInput<'_> {
     ) -> Result<(usize, Option<Differences>)> {
         let mut results = Vec::new();
         for (index, profile) in candidates.iter().enumerate() {
-            let values = profile.values_for_stdin(&chart_values(profile, self.state));
+            let values = Profile::values_for_stdin(&chart_values(profile, self.state));
             let manifest = match self.render(vec![values])?.remove(0) {
                 Ok(manifest) => manifest,
                 Err(error) => {

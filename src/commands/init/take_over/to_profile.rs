@@ -13,11 +13,11 @@ use crate::error::code::ErrorCode;
 use crate::kube::objects::stateful_set::ClaimTemplate;
 use crate::live::state::pod::image_parts;
 use crate::profile::draft::{ImportedRelease, InitAnswers, InitField, ProfileDraft};
-use crate::profile::{ChartLookupFn, Image, InvalidProfile, Profile, name_of, remove};
+use crate::profile::{ChartLookupFn, Image, InvalidProfile, Profile, remove};
 use crate::system::secret::extraction::move_secrets;
 use crate::system::secret::references::{SecretValues, reference};
 use crate::system::secret::{Secret, SecretStore};
-use crate::text::{mqctl, text};
+use crate::text::mqctl;
 
 /// The chart of the release.
 pub(super) struct Chart<'a> {
@@ -164,7 +164,7 @@ fn bare_profile(
             return Ok((draft.profile, family));
         }
     } else if error.mistakes.iter().any(|mistake| mistake.path == "chart.dialect") {
-        return Err(unknown_chart(snapshot, chart.profile));
+        return Err(unknown_chart(snapshot));
     }
     Err(invalid_profile(snapshot, &error))
 }
@@ -319,20 +319,16 @@ fn require_same_names(snapshot: &ReleaseSnapshot, profile: &Profile) -> Result<(
     )))
 }
 
-/// The error for a chart of an unknown family. The user has to name its values.
-fn unknown_chart(snapshot: &ReleaseSnapshot, profile: &Path) -> Failure {
+/// The error for a chart of an unknown family.
+fn unknown_chart(snapshot: &ReleaseSnapshot) -> Failure {
     let message = format!(
         "`{}` uses chart `{}`, whose values mqctl does not know",
         snapshot.release, snapshot.revision.chart
     );
-    let write = format!(
-        "write {} with `chart.dialect: custom`: see mqctl's docs/other-charts.md",
-        profile.display()
-    );
-    let name = name_of(profile);
-    let adopt = text![mqctl!["credentials", "adopt", name].comment("then "), mqctl!["plan", name]];
-
-    refusal(message).hint(write).hint(adopt)
+    let status = mqctl!["status", snapshot.release];
+    refusal(message)
+        .hint(status.comment("needs no profile, and neither do doctor, recover and backup"))
+        .hint(mqctl!["migrate", snapshot.release].comment("moves it to a chart that mqctl manages"))
 }
 
 fn invalid_profile(snapshot: &ReleaseSnapshot, error: &InvalidProfile) -> Failure {

@@ -47,9 +47,8 @@ pub struct Translation {
 pub fn translate(old: &Profile, new: &Profile) -> Translation {
     let mut translator = Translator::new(old, new);
 
-    // In a custom chart, these keys may mean something else. mqctl's own charts share all of
-    // theirs.
-    if old.chart.custom().is_none() && old.chart != new.chart {
+    // mqctl's own charts share all of their keys.
+    if old.chart != new.chart {
         translator.remove_unneeded();
     }
     for path in table::PORTABLE {
@@ -141,7 +140,7 @@ impl<'a> Translator<'a> {
         Translation { values, fields, warnings, loses_tls }
     }
 
-    /// `None` if the old chart is a custom one or one of mqctl's own.
+    /// `None` if the old chart is unknown or one of mqctl's own.
     fn family(&self) -> Option<&'static TranslationSpec> {
         Some(&self.old.chart.family()?.table().translation)
     }

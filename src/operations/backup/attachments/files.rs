@@ -60,6 +60,7 @@ fn local_chart(profile: &Profile) -> Option<PathBuf> {
     let is_local = match &profile.chart {
         ChartRef::External(chart) => matches!(chart.location, ChartLocation::Local(_)),
         ChartRef::Builtin => profile.exported.is_some(),
+        ChartRef::Unknown => false,
     };
     (is_local && profile.discovered.is_none()).then(|| profile.chart_reference().into())
 }

@@ -122,7 +122,7 @@ fn checked_upgrade(
     if profile.uses_embedded_chart() {
         chart::extract(profile.embedded, Path::new(&source.reference))?;
     }
-    let values = profile.values_for_stdin(&chart_values(profile, input.state));
+    let values = Profile::values_for_stdin(&chart_values(profile, input.state));
 
     let render = helm::dry_run(target, &source, values.clone());
     let (changes, ..) =

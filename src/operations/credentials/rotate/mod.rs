@@ -43,7 +43,6 @@ pub(crate) fn prepare(
     let permissions = [&INSTALL_PERMISSIONS[..], &RESTART_PERMISSIONS].concat();
     let mut state = read_to_rotate(context, release, &permissions)?;
     let release = state.release().clone();
-    require_no_secrets_as_values(profile)?;
     if kind == SecretKind::ErlangCookie {
         require_no_pending_password(profile, &state)?;
     }
@@ -107,12 +106,6 @@ pub(crate) fn prepare(
 
 /// Refuses a new Erlang cookie if the chart never passes it to the brokers.
 fn require_cookie_from_secret(profile: &Profile) -> Result<()> {
-    if profile.is_kept_by_broker(SecretKind::ErlangCookie) {
-        let message = "`chart.custom.keys` has no `cookieSecret`, so the brokers would not get a \
-                       new Erlang cookie";
-        return Err(Failure::before_changes(ErrorKind::Usage, message).into());
-    }
-
     let Some(family) = profile.family_that_keeps_first_cookie() else { return Ok(()) };
     let message = format!(
         "charts of `{family}` write the Erlang cookie to a volume only once, so no broker would \
@@ -133,20 +126,6 @@ fn require_no_pending_password(profile: &Profile, state: &ClusterState) -> Resul
     let message = format!("the brokers of `{}` do not have the new password yet", profile.release);
     let install = mqctl!["install", profile.name].comment("then the same command again");
     Err(refusals::refusal(ErrorCode::Unfinished, &message).hint(install))
-}
-
-/// Refuses a chart that takes secrets as values: it stores them in its own objects, which a
-/// rotation does not change.
-fn require_no_secrets_as_values(profile: &Profile) -> Result<()> {
-    if profile.chart.plain_secrets().is_empty() {
-        return Ok(());
-    }
-
-    let message = "the chart takes its secrets as values and stores them in its own objects, \
-                   which mqctl cannot change";
-    let hint = "name the values of an existing Secret under `chart.custom.keys`: passwordSecret, \
-                cookieSecret";
-    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint).into())
 }
 
 /// Refuses a new password that the chart would change at the next start of a pod.

@@ -278,16 +278,7 @@ fn not_allowed(change: &ReleaseChange<'_>, changes: &ManifestDiff) -> Failure {
     let field = immutable_changes(changes).next();
     let subject = field.map_or_else(|| first_path.clone(), describe);
 
-    // If the chart has no value for the policy, the profile cannot restore it.
-    let is_policy =
-        field.is_some_and(|field| ImmutableField::from_path(&field.path) == ImmutableField::Policy);
-    let otherwise = if is_policy && !profile.has_pod_management_policy() {
-        "or have the chart take it as a value, \
-         and name that as `chart.custom.keys.podManagementPolicy`"
-    } else {
-        "or restore the old value in the profile"
-    };
-    cannot_change(change, &subject).hint(recreate).hint(otherwise)
+    cannot_change(change, &subject).hint(recreate).hint("or restore the old value in the profile")
 }
 
 fn cannot_change(change: &ReleaseChange<'_>, subject: &str) -> Failure {

@@ -22,7 +22,6 @@ const ON_MNESIA: Setup = Setup::builtin(Helm::Four, MNESIA, 3);
 const ON_KHEPRI: Setup = Setup::builtin(Helm::Four, KHEPRI, 3);
 const ONE_BROKER: Setup = Setup::builtin(Helm::Three, KHEPRI, 1);
 const OPERATOR: Setup = Setup::operator(Helm::Four, MNESIA, 3);
-const CUSTOM: Setup = Setup::family(Family::Custom, Helm::Three, 3);
 const BITNAMI: Setup = Setup::family(Family::Bitnami, Helm::Four, 3);
 const CLOUDPIRATES: Setup = Setup::family(Family::CloudPirates, Helm::Four, 3);
 const GROUNDHOG2K: Setup = Setup::family(Family::Groundhog2k, Helm::Three, 3);

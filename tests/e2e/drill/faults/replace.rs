@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{CLOUDPIRATES, CUSTOM, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
+use super::{BITNAMI, CLOUDPIRATES, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
 use crate::harness::environment::KHEPRI;
 use crate::harness::findings::{DOCTOR, until_first};
@@ -28,8 +28,8 @@ pub(super) fn rows() -> Vec<Fault> {
             evidence: &["the stream coordinator does not run on mq-1"],
             lost_volumes: &[1],
             ..Fault::new(
-                "a blank broker joins by itself, custom chart on Khepri",
-                CUSTOM.with_tag(KHEPRI),
+                "a blank broker joins by itself, bitnami on Khepri",
+                BITNAMI.with_tag(KHEPRI),
                 |release| lose_volume(release, 1),
                 "STREAM-COORDINATOR",
             )

@@ -1,8 +1,6 @@
 //! All brokers stop, and cannot start again without help.
 
-use super::{
-    BITNAMI, CLOUDPIRATES, CUSTOM, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR,
-};
+use super::{BITNAMI, CLOUDPIRATES, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
 use crate::drill::remedies::{self, force_boot};
 use crate::harness::outage::{BOOT, PODS, Removed, cut, deadlock, halt, hold};
@@ -61,10 +59,6 @@ pub(super) fn rows() -> Vec<Fault> {
                 held_at_the_gate,
                 "RECOVERY",
             )
-        },
-        Fault {
-            remedy: Some(|release| force_boot(release, "chart")),
-            ..Fault::new("force boot by the chart, custom", CUSTOM, first_pod_is_older, WAITS)
         },
         Fault {
             remedy: Some(remedies::force_boot_during_restarts),
