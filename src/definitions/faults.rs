@@ -384,27 +384,9 @@ impl<'a> Checker<'a> {
                 );
                 self.faults.push(Fault { path, text, is_error: self.lists_plugins });
             }
-            Support::Added(since) => {
-                let text =
-                    format!("{subject}: RabbitMQ accepts `{word}` from {since} on; delete it");
-                self.refused(path, text);
-            }
             Support::Removed(since) => {
                 let text = format!("{subject}: RabbitMQ {since} removed `{word}`; delete it");
                 self.refused(path, text);
-            }
-            Support::Unknown => {
-                let text =
-                    format!("{subject}: RabbitMQ {} does not support `{word}`", self.series());
-
-                // A plugin that mqctl does not know may add it.
-                let knows_all_plugins = self.lists_plugins
-                    && self.plugins.iter().all(|plugin| plugin.starts_with("rabbitmq_"));
-                if knows_all_plugins {
-                    self.refused(path, text);
-                } else {
-                    self.warn(path, text);
-                }
             }
         }
     }

@@ -1,4 +1,5 @@
-//! The definitions that each RabbitMQ series accepts, and the plugins that some of them need.
+//! The definitions that RabbitMQ is known to refuse, and the plugins that some of them need. The
+//! broker judges the rest, because any plugin can add exchange types and policy keys.
 //!
 //! Source: the registries of RabbitMQ 3.10.8, 4.0.5 and 4.3.6 (`rabbit_registry:register`,
 //! `capabilities/0` of the queue types).
@@ -8,55 +9,17 @@ use crate::rabbitmq::versions::Series;
 /// Whether RabbitMQ accepts a policy key, an exchange type or the component of a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Support {
+    /// mqctl knows no reason for a refusal.
     Yes,
     /// RabbitMQ accepts it if a plugin is enabled whose name contains `stem`. `plugin` is the one
     /// that mqctl suggests.
-    Plugin {
-        stem: &'static str,
-        plugin: &'static str,
-    },
+    Plugin { stem: &'static str, plugin: &'static str },
     /// RabbitMQ refuses it since this series.
     Removed(Series),
-    /// RabbitMQ accepts it since this series.
-    Added(Series),
-    Unknown,
 }
 
-const FIRST: Series = Series(0, 0);
 const V4_0: Series = Series(4, 0);
 const V4_3: Series = Series(4, 3);
-
-/// The policy keys, each with the first series that accepts it. Only 3.10, 4.0 and 4.3 were
-/// examined. For a key that appeared between two of them, the table has the series after the older
-/// one.
-const POLICY_KEYS: [(&str, Series); 26] = [
-    ("alternate-exchange", FIRST),
-    ("consumer-disconnected-timeout", Series(4, 1)),
-    ("consumer-timeout", Series(3, 11)),
-    ("dead-letter-exchange", FIRST),
-    ("dead-letter-routing-key", FIRST),
-    ("dead-letter-strategy", FIRST),
-    ("delayed-retry-max", Series(4, 1)),
-    ("delayed-retry-min", Series(4, 1)),
-    ("delayed-retry-type", Series(4, 1)),
-    ("delivery-limit", FIRST),
-    ("expires", FIRST),
-    ("initial-cluster-size", FIRST),
-    ("max-age", FIRST),
-    ("max-in-memory-bytes", FIRST),
-    ("max-in-memory-length", FIRST),
-    ("max-length", FIRST),
-    ("max-length-bytes", FIRST),
-    ("message-ttl", FIRST),
-    ("overflow", FIRST),
-    ("queue-leader-locator", FIRST),
-    ("queue-master-locator", FIRST),
-    ("queue-mode", FIRST),
-    ("queue-version", FIRST),
-    ("stream-filter-size-bytes", Series(3, 11)),
-    ("stream-max-segment-size-bytes", FIRST),
-    ("target-group-size", Series(3, 11)),
-];
 
 /// The policy keys of mirrored queues, which RabbitMQ 4.0 removed.
 const MIRRORING: [&str; 6] = [
@@ -79,30 +42,22 @@ pub(super) fn policy_key(key: &str, series: Series) -> Support {
         }
         "shards-per-node" | "routing-key" => SHARDING,
         _ if MIRRORING.contains(&key) && series >= V4_0 => Support::Removed(V4_0),
-        _ if MIRRORING.contains(&key) => Support::Yes,
-        _ => match POLICY_KEYS.iter().find(|(known, _)| *known == key) {
-            Some((_, since)) if series < *since => Support::Added(*since),
-            Some(_) => Support::Yes,
-            None => Support::Unknown,
-        },
+        _ => Support::Yes,
     }
 }
 
 /// Returns whether RabbitMQ accepts runtime parameters of this component.
 pub(super) fn component(name: &str) -> Support {
     match name {
-        "operator_policy" | "vhost-limits" | "policy" => Support::Yes,
         "shovel" => SHOVEL,
         "federation" | "federation-upstream" | "federation-upstream-set" => FEDERATION,
-        _ => Support::Unknown,
+        _ => Support::Yes,
     }
 }
 
 pub(super) fn exchange_type(name: &str, series: Series) -> Support {
     let plugin = |stem, plugin| Support::Plugin { stem, plugin };
     match name {
-        "x-local-random" if series < V4_0 => Support::Added(V4_0),
-        "direct" | "fanout" | "topic" | "headers" | "x-local-random" => Support::Yes,
         "x-modulus-hash" if series >= V4_3 => Support::Yes,
         "x-modulus-hash" => SHARDING,
         "x-consistent-hash" => plugin("consistent_hash", "rabbitmq_consistent_hash_exchange"),
@@ -111,7 +66,7 @@ pub(super) fn exchange_type(name: &str, series: Series) -> Support {
         "x-random" => plugin("random_exchange", "rabbitmq_random_exchange"),
         "x-recent-history" => plugin("recent_history", "rabbitmq_recent_history_exchange"),
         "x-federation-upstream" => FEDERATION,
-        _ => Support::Unknown,
+        _ => Support::Yes,
     }
 }
 

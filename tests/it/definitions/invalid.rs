@@ -76,7 +76,7 @@ fn reports_tags_that_are_not_texts() {
 }
 
 #[test]
-fn reports_features_unknown_to_the_image_version() {
+fn reports_what_the_version_refuses_and_accepts_unknown_types() {
     let definitions = json!({
         "policies": [
             {"vhost": "/", "name": "two-copies", "pattern": "^order", "apply-to": "queues",
@@ -87,15 +87,13 @@ fn reports_features_unknown_to_the_image_version() {
             {"vhost": "/", "name": "a", "durable": true, "arguments": {"x-queue-type": "quorum", "x-max-priority": 5}},
             {"vhost": "/", "name": "b", "durable": false, "auto_delete": false, "arguments": {}},
         ],
-        "exchanges": [{"vhost": "/", "name": "e", "type": "x-no-such-type", "durable": true}],
+        "exchanges": [{"vhost": "/", "name": "e", "type": "x-lvc", "durable": true}],
     });
     assert_snapshot!(checked(&definitions, "", 65), @r#"
     $ mqctl check --offline prodmq   [exit 65]
     warning: `profiles/d.json:41`: `queues[1]`: `b` is neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl leaves it out
-    error: profiles/d.json has 4 mistakes
-      6:15  `exchanges[0].type`        exchange `e`: RabbitMQ 4.3 does not support `x-no-such-type`
+    error: profiles/d.json has 2 mistakes
      13:21  `policies[0].definition`   policy `two-copies`: RabbitMQ 4.0 removed mirrored queues and refuses `ha-mode`, `ha-params`; delete these keys, and use quorum queues: `"arguments": {"x-queue-type": "quorum"}`
-     24:23  `policies[1].definition.max-lenght`   policy `typo`: RabbitMQ 4.3 does not support `max-lenght`
      34:27  `queues[0].arguments.x-max-priority`   queue `a`: RabbitMQ refuses `x-max-priority` for a quorum queue; delete it
     "#);
     let mirrored = json!({"policies": [definitions["policies"][0]]});
