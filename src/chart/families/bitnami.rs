@@ -214,7 +214,6 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         rows: TRANSLATED,
         annotates_for_prometheus: true,
         assumes_network_policy: true,
-        has_basic_ldap: false,
     },
 };
 
@@ -230,15 +229,10 @@ const TRANSLATED: Rows = &[
     ("tcpListenOptions.keepalive", Line("tcp_listen_options.keepalive")),
     ("tcpListenOptions.linger.lingerOn", Line("tcp_listen_options.linger.on")),
     ("tcpListenOptions.linger.timeout", Line("tcp_listen_options.linger.timeout")),
-    ("ldap.userDnPattern", Line("auth_ldap.user_dn_pattern")),
-    ("ldap.basedn", Line("auth_ldap.dn_lookup_base")),
-    ("ldap.uidField", Line("auth_ldap.dn_lookup_attribute")),
     ("extraEnvVarsCM", EnvironmentFrom("configMapRef")),
     ("extraEnvVarsSecret", EnvironmentFrom("secretRef")),
     ("initContainers", To("initContainers")),
     ("sidecars", To("sidecars")),
-    ("ingress.hostname", To("ingress.host")),
-    ("ingress.ingressClassName", To("ingress.className")),
     ("metrics.serviceMonitor.default.enabled", To("serviceMonitor.enabled")),
     ("metrics.serviceMonitor.default.interval", To("serviceMonitor.interval")),
 ];

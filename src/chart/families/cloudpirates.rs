@@ -183,7 +183,6 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         rows: TRANSLATED,
         annotates_for_prometheus: false,
         assumes_network_policy: true,
-        has_basic_ldap: false,
     },
 };
 

@@ -153,7 +153,6 @@ pub(super) const TABLE: FamilySpec = FamilySpec {
         rows: TRANSLATED,
         annotates_for_prometheus: true,
         assumes_network_policy: false,
-        has_basic_ldap: true,
     },
 };
 
@@ -163,8 +162,6 @@ const TRANSLATED: Rows = &[
     ("rabbitmq.advancedConfiguration", To("advancedConfiguration")),
     ("rabbitmq.clustering.k8s_domain", To("clusterDomain")),
     ("rabbitmq.env", Environment),
-    ("ldap.server", Line("auth_ldap.servers.1")),
-    ("ingress.hostName", To("ingress.host")),
     ("metrics.serviceMonitor.release", To("serviceMonitor.labels.release")),
 ];
 

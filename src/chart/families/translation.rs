@@ -9,9 +9,6 @@ pub(crate) struct TranslationSpec {
     pub(crate) annotates_for_prometheus: bool,
     /// Whether `networkPolicy.allowExternal: false` counts without `networkPolicy.enabled`.
     pub(crate) assumes_network_policy: bool,
-    /// Whether the chart has the first form of the section `ldap`: the directory always authorizes
-    /// too, and `ldap.tls` sets neither a port nor certificates.
-    pub(crate) has_basic_ldap: bool,
 }
 
 /// Paths of values, with dots between the keys. They are translated in this order, so a later line

@@ -122,17 +122,6 @@ fn creates_no_load_balancer_without_its_annotations() {
 }
 
 #[test]
-fn retirement_says_how_to_turn_the_ingress_on() {
-    let world = leaving("bitnami", "16.0.16", "ingress: {enabled: true, hostname: mq.example}");
-    world.run(&MOVE).assert_exit(0);
-    let run = world.run(&super::RETIRE).assert_exit(0);
-    assert!(
-        run.stdout.contains("set `values.ingress.enabled: true` in profiles/prodmq-next.yaml"),
-        "{run}"
-    );
-}
-
-#[test]
 fn retirement_keeps_a_secret_that_the_new_brokers_use() {
     let world = leaving(
         "bitnami",

@@ -1,7 +1,6 @@
 //! Carries values between the built-in chart and its variant for the operator, which have the same
 //! values.
 
-use super::network::SHARED_HOST;
 use super::{Translator, keys, table};
 use crate::chart;
 use crate::profile::remove;
@@ -16,7 +15,10 @@ impl Translator<'_> {
         }
         if self.take_switch("ingress.enabled") {
             self.add("ingress.enabled", false.into());
-            self.leave("ingress.enabled", SHARED_HOST);
+            self.leave(
+                "ingress.enabled",
+                "two Ingresses cannot share a host; set it to true after --retire",
+            );
         }
         self.shared_certificate();
 

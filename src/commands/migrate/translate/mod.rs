@@ -159,7 +159,6 @@ impl<'a> Translator<'a> {
     fn family_values(&mut self, family: &TranslationSpec) {
         // These come first, so that the old rabbitmq.conf can replace their lines.
         self.tls_switches();
-        self.ldap();
         self.memory_watermark();
         self.schedulers();
 
@@ -173,7 +172,6 @@ impl<'a> Translator<'a> {
         }
 
         self.grace_period();
-        self.affinity_presets();
         self.mounted_certificate();
         self.volumes();
         self.remove_missing_files();
@@ -181,9 +179,7 @@ impl<'a> Translator<'a> {
         self.listener_ports();
         self.service();
         self.http_route();
-        self.ingress();
         self.scrape_annotations();
-        self.network_policy();
     }
 
     fn apply(&mut self, from: &str, rule: Rule) {

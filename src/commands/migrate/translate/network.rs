@@ -1,4 +1,4 @@
-//! Translates how clients reach the brokers: Service, Ingress, metrics and NetworkPolicy.
+//! Translates how clients reach the brokers: the Service, routes and metrics.
 
 use serde_json::{Value, json};
 
@@ -18,9 +18,6 @@ const ADDRESS_ANNOTATIONS: &[&str] = &[
     "hostname",
     "-id",
 ];
-
-pub(super) const SHARED_HOST: &str =
-    "two Ingresses cannot share a host; set it to true after --retire";
 
 impl Translator<'_> {
     pub(super) fn ports(&mut self, from: &str, ports: &Value) {
@@ -103,43 +100,6 @@ impl Translator<'_> {
         }
     }
 
-    pub(super) fn ingress(&mut self) {
-        if !self.take_switch("ingress.enabled") {
-            return;
-        }
-
-        if let Some(hosts) = self.take("ingress.hosts") {
-            self.carry("ingress.hosts", "ingress.host", hosts[0]["host"].clone());
-            if let Some(path) = hosts[0]["paths"][0].get("path") {
-                self.carry("ingress.hosts", "ingress.path", path.clone());
-            }
-            if !hosts[1].is_null() || !hosts[0]["paths"][1].is_null() {
-                self.leave("ingress.hosts", "the new Ingress has only the first host and path");
-            }
-        }
-        if let Some(secret) = self.take_ingress_secret() {
-            self.carry("ingress.tls", "ingress.tlsSecret", secret);
-        }
-
-        self.add("ingress.enabled", self.is_in_place().into());
-        if !self.is_in_place() {
-            self.leave("ingress.enabled", SHARED_HOST);
-        }
-    }
-
-    /// `ingress.tls` is a switch in some charts, and the list of an Ingress in others.
-    fn take_ingress_secret(&mut self) -> Option<Value> {
-        let named = self.take("ingress.existingSecret").or(self.take("ingress.tlsSecret"));
-        match self.take("ingress.tls")? {
-            Value::Bool(true) if named.is_some() => named,
-            Value::Bool(true) => {
-                let host = self.values["ingress"]["host"].as_str()?;
-                Some(format!("{host}-tls").into())
-            }
-            list => list[0].get("secretName").cloned(),
-        }
-    }
-
     /// Keeps the annotations by which Prometheus finds the pods.
     pub(super) fn scrape_annotations(&mut self) {
         let annotates = self.family().is_some_and(|family| family.annotates_for_prometheus);
@@ -172,36 +132,5 @@ impl Translator<'_> {
         if self.old.restricts_clients() {
             self.add("podLabels", json!({"mqctl/client-of": self.old.release}));
         }
-    }
-
-    /// Admits the same clients as the old release.
-    pub(super) fn network_policy(&mut self) {
-        self.apply("networkPolicy.enabled", Rule::To("networkPolicy.enabled"));
-        self.take("networkPolicy.allowExternal");
-        let Some(label) = self.client_label() else { return };
-
-        let mut clients = Vec::new();
-        if self.take("networkPolicy.addExternalClientAccess") != Some(json!(false)) {
-            clients.push(json!({"podSelector": {"matchLabels": label}}));
-        }
-        if let Some(labels) = self.take("networkPolicy.ingressPodMatchLabels") {
-            clients.push(json!({"podSelector": {"matchLabels": labels}}));
-        }
-        if let Some(labels) = self.take("networkPolicy.ingressNSMatchLabels") {
-            let pods = self.take("networkPolicy.ingressNSPodMatchLabels").unwrap_or(json!({}));
-            clients.push(json!({
-                "namespaceSelector": {"matchLabels": labels},
-                "podSelector": {"matchLabels": pods},
-            }));
-        }
-        for selector in items(&self.take("networkPolicy.additionalRules").unwrap_or_default()) {
-            clients.push(json!({"podSelector": selector}));
-        }
-
-        // An empty list would admit all clients.
-        if clients.is_empty() {
-            clients.push(json!({"podSelector": self.new_pods}));
-        }
-        self.carry("networkPolicy", "networkPolicy.clients", clients.into());
     }
 }

@@ -53,9 +53,6 @@ const PRESETS: [[&str; 3]; 4] = [
 /// The grace period of the built-in chart, in seconds.
 const GRACE_PERIOD: u64 = 600;
 
-const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
-const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
-
 impl Translator<'_> {
     pub(super) fn environment(&mut self, from: &str, variables: &Value) {
         let list = match variables {
@@ -202,33 +199,6 @@ impl Translator<'_> {
 
         if let Some(Value::Object(labels)) = self.values.get_mut("podLabels") {
             labels.retain(|key, _| old[key].is_null() && key != NAME && key != INSTANCE);
-        }
-    }
-
-    /// Translates the presets of Bitnami, which count only without `affinity`.
-    pub(super) fn affinity_presets(&mut self) {
-        let pods = self.take("podAntiAffinityPreset").unwrap_or_default();
-        let nodes = self.take("nodeAffinityPreset").unwrap_or_default();
-        let selects_nodes = nodes["type"] == "hard" || nodes["type"] == "soft";
-        if !self.values["affinity"].is_null() || (pods != "hard" && !selects_nodes) {
-            return;
-        }
-
-        let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": self.new_pods});
-        if pods == "hard" {
-            self.add("affinity.podAntiAffinity", json!({REQUIRED: [term]}));
-        } else {
-            let rule = json!({PREFERRED: [{"weight": 1, "podAffinityTerm": term}]});
-            self.add("affinity.podAntiAffinity", rule);
-        }
-
-        let expression = json!({"key": nodes["key"], "operator": "In", "values": nodes["values"]});
-        let term = json!({"matchExpressions": [expression]});
-        if nodes["type"] == "hard" {
-            self.add("affinity.nodeAffinity", json!({REQUIRED: {"nodeSelectorTerms": [term]}}));
-        } else if selects_nodes {
-            let rule = json!({PREFERRED: [{"weight": 1, "preference": term}]});
-            self.add("affinity.nodeAffinity", rule);
         }
     }
 }

@@ -34,7 +34,6 @@ pub(super) const OPTIONAL: &[&str] = &[
     "httpRoute",
     "ingress",
     "ldap",
-    "ldap.tls",
     "listenerSet",
     "loadDefinition",
     "memoryHighWatermark",
@@ -105,9 +104,6 @@ pub(super) const SHARED: Rows = &[
     ("podSecurityContext.supplementalGroups", To("podSecurityContext.supplementalGroups")),
     ("podSecurityContext.sysctls", To("podSecurityContext.sysctls")),
     ("containerSecurityContext.seLinuxOptions", To("securityContext.seLinuxOptions")),
-    ("ingress.annotations", To("ingress.annotations")),
-    ("ingress.className", To("ingress.className")),
-    ("ingress.path", To("ingress.path")),
     ("metrics.serviceMonitor.enabled", To("serviceMonitor.enabled")),
     ("metrics.serviceMonitor.interval", To("serviceMonitor.interval")),
     ("metrics.serviceMonitor.labels", To("serviceMonitor.labels")),
@@ -115,8 +111,6 @@ pub(super) const SHARED: Rows = &[
     ("metrics.prometheusRule.enabled", To("prometheusRule.enabled")),
     ("metrics.prometheusRule.additionalLabels", To("prometheusRule.labels")),
     ("metrics.prometheusRule.rules", To("prometheusRule.extraRules")),
-    ("ldap.port", Line("auth_ldap.port")),
-    ("ldap.user_dn_pattern", Line("auth_ldap.user_dn_pattern")),
 ];
 
 pub(super) const DEFINITIONS: &str =
@@ -125,8 +119,15 @@ pub(super) const DEFINITIONS: &str =
 /// Sections that are not translated, and what that means for the user.
 pub(super) const REASONS: &[(&[&str], &str)] = &[
     (&["loadDefinition", "rabbitmq.loadDefinition", "definitions"], DEFINITIONS),
+    (&["ldap"], "LDAP users can't log in until you add the `auth_ldap` lines to `configuration`"),
+    (&["networkPolicy"], "any client can reach the new brokers until you set `networkPolicy`"),
+    (&["ingress"], "set the new chart's `ingress` once the old release is retired"),
     (
-        &["extraSecrets", "extraDeploy", "extraObjects", "ingress.secrets", "ingress.selfSigned"],
+        &["podAffinityPreset", "podAntiAffinityPreset", "nodeAffinityPreset"],
+        "write these rules into `affinity`",
+    ),
+    (
+        &["extraSecrets", "extraDeploy", "extraObjects"],
         "Helm deletes these objects with the old release; create the ones that the new release \
          needs",
     ),
