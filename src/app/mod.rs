@@ -143,7 +143,7 @@ pub(crate) fn run(command: &Command, context: &Context) -> Result<ExitCode> {
         Command::Credentials(args) => credentials::run(args, context),
         Command::Definitions(args) => definitions::run(args, context),
         Command::Queues(args) => queues::run(args, context),
-        Command::Profile(args) => Ok(profile::run(args, context)),
+        Command::Profile(args) => Ok(profile::run(args)),
         Command::Chart(args) => chart::run(args, context),
         Command::Export(args) => export::run(args, context),
         Command::Explain(args) => explain::run(args, context),
@@ -237,7 +237,7 @@ const OVERVIEW: [(&str, &[(&str, &str)]); 5] = [
         "More",
         &[
             ("inspect", "Show each setting of a profile, and where it comes from"),
-            ("profile", "List the profiles, or print their schema"),
+            ("profile", "Print the schema of profiles"),
             ("export", "Print the release for Flux, Argo CD, Helmfile or kubectl"),
             ("chart", "Export the built-in chart, or show its values"),
             ("migrate", "Move definitions and messages to a new release"),

@@ -56,6 +56,8 @@ pub(super) enum State {
     NoStatefulSet,
     /// The release was deleted, and its data was kept.
     VolumesOnly,
+    /// Only its profile exists.
+    NotInstalled,
 }
 
 #[derive(Serialize)]
@@ -145,6 +147,14 @@ impl Entry {
         Some(Self::new(object, release, state, profile))
     }
 
+    pub(super) fn not_installed(profile: &LocalProfile) -> Self {
+        Self {
+            namespace: profile.namespace.clone(),
+            next: Some(profile.command("install")),
+            ..Self::new(&Listed::default(), &profile.release, State::NotInstalled, Some(profile))
+        }
+    }
+
     /// Returns a release without pods.
     fn new(object: &Listed, release: &str, state: State, profile: Option<&LocalProfile>) -> Self {
         Self {
@@ -199,6 +209,7 @@ impl Entry {
         let ready = match (self.state, self.ready_pods, self.replicas) {
             (State::NoStatefulSet, ..) => "no StatefulSet".to_owned(),
             (State::VolumesOnly, ..) => "volumes only".to_owned(),
+            (State::NotInstalled, ..) => "not installed".to_owned(),
             (_, 0, 0) => "stopped".to_owned(),
             (_, ready, replicas) => format!("{ready}/{replicas}"),
         };

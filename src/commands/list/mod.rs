@@ -28,7 +28,7 @@ mod listed;
 ///
 /// Shows each StatefulSet and Deployment that runs RabbitMQ, with the health that `mqctl status`
 /// reports, and whether it has a profile. The version is the image tag. The list also shows
-/// releases of which only Services or volumes are left.
+/// releases of which only Services or volumes are left, and profiles that aren't installed.
 ///
 /// mqctl reads all namespaces, unless you pass --namespace. Without the permission for that, it
 /// reads the namespaces of your profiles. Exit code 69 means that not everything could be read.
@@ -70,9 +70,7 @@ fn local_profiles(context: &Context, target: &Target) -> Vec<LocalProfile> {
         profiles.extend(read_profile(path, &["--profile", &path.to_string_lossy()], target));
     }
     for entry in profile::list(&context.search_path()) {
-        if entry.hidden_by.is_none() {
-            profiles.extend(read_profile(&entry.path, &[&entry.name], target));
-        }
+        profiles.extend(read_profile(&entry.path, &[&entry.name], target));
     }
     profiles
 }
@@ -101,6 +99,16 @@ fn fetch<'a>(
     let mut list = fetch_objects(context, target, profiles)?;
     for entry in &mut list.entries {
         entry.examine(context, profiles);
+    }
+
+    // Only a complete read shows that a release is missing.
+    for profile in profiles.iter().filter(|profile| profile.allows_context) {
+        let was_read = list.failed.is_empty()
+            && list.namespaces.as_ref().is_none_or(|names| names.contains(&profile.namespace));
+        let entry = Entry::not_installed(profile);
+        if was_read && !list.entries.iter().any(|listed| listed.is_same_release(&entry)) {
+            list.entries.push(entry);
+        }
     }
     Ok(list)
 }

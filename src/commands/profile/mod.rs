@@ -2,15 +2,12 @@
 
 use clap::{Args, Subcommand};
 
-use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use list::ListArgs;
 use schema::SchemaArgs;
 
-mod list;
 mod schema;
 
-/// List profiles, or print their JSON Schema
+/// Print the JSON Schema of profiles
 #[derive(Debug, Args)]
 pub struct ProfileArgs {
     #[command(subcommand)]
@@ -19,13 +16,11 @@ pub struct ProfileArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum ProfileCommand {
-    List(ListArgs),
     Schema(SchemaArgs),
 }
 
-pub(crate) fn run(args: &ProfileArgs, context: &Context) -> ExitCode {
+pub(crate) fn run(args: &ProfileArgs) -> ExitCode {
     match &args.command {
-        ProfileCommand::List(_) => list::run(context),
         ProfileCommand::Schema(_) => schema::run(),
     }
 }

@@ -148,12 +148,10 @@ fn candidates(name: &str, search_path: &SearchPath) -> Vec<PathBuf> {
 pub struct ProfileEntry {
     pub name: String,
     pub path: PathBuf,
-    /// The file of the same name that mqctl uses instead, if a folder earlier in the search path
-    /// has one.
-    pub hidden_by: Option<PathBuf>,
 }
 
-/// Returns every profile in every folder, in the order of the search path.
+/// Returns every profile in every folder, in the order of the search path. The first one of each
+/// name hides the others.
 pub fn list(search_path: &SearchPath) -> Vec<ProfileEntry> {
     let mut listed: Vec<ProfileEntry> = Vec::new();
     for folder in search_path.folders() {
@@ -161,12 +159,8 @@ pub fn list(search_path: &SearchPath) -> Vec<ProfileEntry> {
         names.sort();
         for name in names {
             let path = folder.join(format!("{name}.yaml"));
-            let first =
-                listed.iter().find(|other| other.name == name).map(|other| other.path.clone());
-
-            // The search path may contain the same folder twice.
-            if first.as_ref() != Some(&path) {
-                listed.push(ProfileEntry { name, path, hidden_by: first });
+            if !listed.iter().any(|other| other.name == name) {
+                listed.push(ProfileEntry { name, path });
             }
         }
     }

@@ -320,13 +320,8 @@ fn inspect_marks_values_that_need_the_chart() {
 }
 
 #[test]
-fn profile_list_does_not_read_charts() {
+fn check_names_a_missing_repository() {
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["profile", "list"]).assert_exit(0);
-    assert!(
-        run.calls.is_empty() && run.stdout.contains("chart not checked: mqctl inspect prodmq"),
-        "{run}"
-    );
     let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(69);
     assert!(
         run.stderr.contains("no chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"),

@@ -82,8 +82,6 @@ fn rejects_a_profile_whose_name_is_a_command() {
         status.stderr.contains("is no valid name of a profile") && status.calls.is_empty(),
         "{status}"
     );
-    let list = world.run(&["profile", "list"]);
-    assert!(list.stdout.contains("mqctl check --offline 'shop;touch PWN;'"), "{list}");
 }
 
 #[test]
