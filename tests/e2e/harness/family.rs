@@ -22,7 +22,7 @@ pub(crate) enum Family {
     Bitnami8,
     CloudPirates,
     Groundhog2k,
-    /// A chart of no known family. The profile describes it, and its probes log in.
+    /// A chart of no known family. Only discovery can work with it.
     Custom,
 }
 
@@ -65,10 +65,7 @@ impl Family {
 
     /// Sets chart, image and values in the profile.
     pub(crate) fn set_chart(self, world: &mut World) {
-        let chart = match self {
-            Self::Custom => custom_chart(&BY_SECRET),
-            known => json!({"ref": known.chart(world)}),
-        };
+        let chart = json!({"ref": self.chart(world)});
         let (repository, tag) = self.image(world.profile["image"]["tag"].as_str().expect("a tag"));
 
         world.set_field("/chart", chart);
@@ -94,11 +91,6 @@ impl Family {
             std::fs::read_to_string(&about).expect("its Chart.yaml").replace("16.0.16", "8.32.2");
         std::fs::write(about, text).expect("another version");
         older
-    }
-
-    /// Returns whether the probes read the password from an environment variable.
-    pub(crate) fn restarts_for_a_password(self) -> bool {
-        matches!(self, Self::Stable | Self::Custom)
     }
 
     /// Returns the values for the chart that the suite runs.
@@ -140,12 +132,19 @@ impl Family {
             }
             Self::Custom => return custom_values(),
         }
+        if self == Self::Bitnami {
+            // With its own settings for a probe, a profile would keep the one that logs in.
+            values.as_object_mut().expect("a mapping").remove("readinessProbe");
+        }
         values
     }
 
     /// Makes a public chart use the images that the nodes have, and gives its probes time on a busy
     /// machine.
     fn fit_test_cluster(self, values: &mut Value) {
+        if self == Self::Bitnami {
+            return;
+        }
         values["readinessProbe"]["timeoutSeconds"] = json!(30);
         values["livenessProbe"] =
             json!({"initialDelaySeconds": 300, "periodSeconds": 60, "timeoutSeconds": 30});
@@ -167,24 +166,6 @@ impl Family {
 
 fn listed<const N: usize>(variables: [(&str, &str); N]) -> Value {
     variables.map(|(name, value)| json!({"name": name, "value": value})).into_iter().collect()
-}
-
-/// The values that pass the secrets to the chart of no known family.
-pub(crate) const BY_SECRET: [(&str, &str); 2] =
-    [("passwordSecret", "login.secret"), ("cookieSecret", "login.secret")];
-pub(crate) const BY_VALUE: [(&str, &str); 2] =
-    [("password", "login.password"), ("erlangCookie", "login.cookie")];
-
-/// The chart of no family, with the values that the profile names.
-pub(crate) fn custom_chart(secrets: &[(&str, &str)]) -> Value {
-    let mut keys = json!({
-        "replicas": "nodes", "image": "image", "storageClass": "disk.class", "storageSize": "disk.size",
-        "username": "login.name", "forceBoot": "recovery.force", "podManagementPolicy": "pods.policy",
-    });
-    for (key, value) in secrets {
-        keys[key] = json!(value);
-    }
-    json!({"ref": format!("{LOOK_ALIKES}/custom-like"), "version": "1.2.0", "dialect": "custom", "custom": {"keys": keys}})
 }
 
 pub(crate) fn custom_values() -> Value {

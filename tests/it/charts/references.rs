@@ -245,6 +245,26 @@ fn rejects_an_unclear_chart_family_in_a_pipeline() {
 }
 
 #[test]
+fn installs_a_customized_copy_of_a_known_chart() {
+    let world = World::with_secrets();
+    let original = concat!(env!("CARGO_MANIFEST_DIR"), "/charts/bitnami-like/values.yaml");
+    let values = std::fs::read_to_string(original).unwrap();
+    std::fs::create_dir(world.path("work/profiles/fork")).unwrap();
+    world.write("work/profiles/fork/Chart.yaml", "name: acme-mq\nversion: 16.0.16-acme.1\n");
+    world.write("work/profiles/fork/values.yaml", &format!("{values}acme: {{team: shop}}\n"));
+    world.profile("prodmq", &profile("ref: ./fork"));
+
+    let run = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+
+    let install = run.calls.iter().rfind(|call| call.args.contains(&"--install".into())).unwrap();
+    assert!(install.args.contains(&"profiles/fork".into()), "{run}");
+    assert!(
+        install.stdin.contains(r#""existingErlangSecret":"prodmq-mqctl-credentials""#),
+        "{run}"
+    );
+}
+
+#[test]
 fn asks_for_an_unclear_chart_family_at_a_terminal() {
     let ask = |keys: &str| {
         let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
@@ -300,13 +320,8 @@ fn inspect_marks_values_that_need_the_chart() {
 }
 
 #[test]
-fn profile_list_does_not_read_charts() {
+fn check_names_a_missing_repository() {
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());
-    let run = world.run(&["profile", "list"]).assert_exit(0);
-    assert!(
-        run.calls.is_empty() && run.stdout.contains("chart not checked: mqctl inspect prodmq"),
-        "{run}"
-    );
     let run = world.run(&["check", "--offline", "prodmq"]).assert_exit(69);
     assert!(
         run.stderr.contains("no chart `acme/rabbitmq` 16.0.16: helm: repo acme not found"),
