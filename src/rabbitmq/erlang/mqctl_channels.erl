@@ -1,13 +1,13 @@
 %% What each channel of this broker publishes, consumes and holds. The tables are those of `rabbit_core_metrics`.
 -module(mqctl_channels).
 
--export([id/1, counters/0, flows/3, consumers/0, pending/0]).
+-export([ids/1, counters/0, flows/3, consumers/0, pending/0]).
 
 
-%% Identifies a channel or a connection within one answer.
--spec id(pid()) -> binary().
-id(Pid) ->
-    list_to_binary(pid_to_list(Pid)).
+%% These identify channels or connections within one answer.
+-spec ids([pid()]) -> [binary()].
+ids(Pids) ->
+    lists:map(fun erlang:list_to_binary/1, lists:map(fun erlang:pid_to_list/1, Pids)).
 
 
 %% Channels count only if `collect_statistics` is `fine`, which the management and Prometheus plugins both set.
@@ -28,14 +28,12 @@ counters() ->
 %% Rows of kind, channel, queue and count. Unroutable messages have their exchange in place of a queue.
 -spec flows(map(), map(), number()) -> [list()].
 flows(Before, After, Seconds) ->
-    Names = names([ element(3, Key) || Key <- maps:keys(After) ]),
-    [ [Kind, id(Channel), map_get(Resource, Names), mqctl_counters:change(maps:get(Key, Before, 0), Total, Seconds)]
-      || {{Kind, Channel, Resource, _} = Key, Total} <- maps:to_list(After) ].
+    {Keys, Totals} = lists:unzip(maps:to_list(After)),
+    {Kinds, Channels, Resources} = lists:unzip3(mqctl_columns:match(Keys, {{'$1', '$2', '$3', '_'}, [], [{{'$1', '$2', '$3'}}]})),
+    Changes = mqctl_counters:changes(mqctl_columns:lookup(Keys, Before, 0), Totals, Seconds),
 
-
-names(Resources) ->
-    maps:from_list([ {Resource, [mqctl_text:from_bytes(Vhost), mqctl_text:from_bytes(Name)]}
-                     || {resource, Vhost, _, Name} = Resource <- lists:usort(Resources) ]).
+    Rows = lists:zip(lists:zip3(Kinds, ids(Channels), mqctl_text:resource_names(Resources)), Changes),
+    mqctl_columns:match(Rows, {{{'$1', '$2', '$3'}, '$4'}, [], [['$1', '$2', '$3', '$4']]}).
 
 
 %% Rows of channel, queue and prefetch. The broker of a classic queue records its consumers, wherever they are connected.
@@ -45,8 +43,8 @@ consumers() ->
     Replies = erpc:multicall([node() | nodes()], ets, select, [consumer_created, Local], 1000),
     Consumers = lists:usort(lists:append([ Rows || {ok, Rows} <- Replies ])),
 
-    Names = names([ Queue || {Queue, _, _, _} <- Consumers ]),
-    [ [id(Channel), map_get(Queue, Names), Prefetch] || {Queue, Channel, _Tag, Prefetch} <- Consumers, is_integer(Prefetch) ].
+    {Channels, Queues, Prefetches} = lists:unzip3(mqctl_columns:match(Consumers, {{'$1', '$2', '_', '$3'}, [{is_integer, '$3'}], [{{'$2', '$1', '$3'}}]})),
+    lists:map(fun erlang:tuple_to_list/1, lists:zip3(ids(Channels), mqctl_text:resource_names(Queues), Prefetches)).
 
 
 %% The channels with unacknowledged deliveries or an open transaction. If there are many channels, the statistics select
@@ -67,7 +65,7 @@ pending_in(Channel) ->
     Question = {{info, [messages_unacknowledged, messages_uncommitted]}, erlang:monotonic_time(millisecond) + 500},
     try gen_server2:call(Channel, Question, 500) of
         {ok, [{_, Unacked}, {_, Uncommitted}]} when Unacked + Uncommitted > 0 ->
-            [#{channel => id(Channel), held => held(Channel, Unacked), uncommitted => Uncommitted, bytes => bytes(Channel)}];
+            [#{channel => hd(ids([Channel])), held => held(Channel, Unacked), uncommitted => Uncommitted, bytes => bytes(Channel)}];
         _ ->
             []
     catch
@@ -92,7 +90,7 @@ held(Channel, _Unacked) ->
         Deliveries = lqueue:to_list(element(6, State)),
         ByQueue = ets:match_spec_compile([{{pending_ack, '$1', '_', '$2', '$3', '_'}, [], [{{'$3', {{'$2', '$1'}}}}]}]),
         Groups = sofs:to_external(sofs:relation_to_family(sofs:relation(ets:match_spec_run(Deliveries, ByQueue)))),
-        [ #{queue => map_get(Queue, names([Queue])), messages => length(Times), oldest => age(hd(Times)), newest => age(lists:last(Times))}
+        [ #{queue => hd(mqctl_text:resource_names([Queue])), messages => length(Times), oldest => age(hd(Times)), newest => age(lists:last(Times))}
           || {Queue, Times} <- Groups ]
     catch
         _:_ -> []

@@ -19,8 +19,8 @@ describe(Events) ->
     #{
       clients => [ #{
                      client => #{address => address(Host), user => mqctl_clients:text(User)},
-                     open => ids(Pids),
-                     ended => ids(maps:get(Client, Ended, [])),
+                     open => mqctl_channels:ids(Pids),
+                     ended => mqctl_channels:ids(maps:get(Client, Ended, [])),
                      refused => length(maps:get(Client, Refused, [])),
                      about => about(Pids)
                     }
@@ -62,13 +62,9 @@ group(Pairs) ->
     maps:from_list(sofs:to_external(sofs:relation_to_family(sofs:relation(Pairs)))).
 
 
-ids(Pids) ->
-    lists:map(fun erlang:list_to_binary/1, lists:map(fun erlang:pid_to_list/1, Pids)).
-
-
 by_id(Pairs) ->
     {Channels, Connections} = lists:unzip(Pairs),
-    maps:from_list(lists:zip(ids(Channels), ids(Connections))).
+    maps:from_list(lists:zip(mqctl_channels:ids(Channels), mqctl_channels:ids(Connections))).
 
 
 %% What the newest connection tells about itself.

@@ -40,7 +40,6 @@ describe([First | _] = Queues, Counts) ->
     HasAny = fun(Keys) -> maps:with(Keys, Settings) =/= #{} end,
 
     Resources = lists:map(fun amqqueue:get_name/1, Queues),
-    Each = fun(Value) -> lists:duplicate(length(Queues), Value) end,
     #{
       vhost => mqctl_text:from_bytes(amqqueue:get_vhost(First)),
       type => mqctl_queues:type(First),
@@ -48,8 +47,8 @@ describe([First | _] = Queues, Counts) ->
       isTemporary => amqqueue:is_auto_delete(First) orelse HasAny([<<"expires">>]),
       dropsMessages => HasAny([<<"message-ttl">>, <<"max-length">>, <<"max-length-bytes">>]),
       hasDeadLetterExchange => HasAny([<<"dead-letter-exchange">>]),
-      names => mqctl_text:all_from_bytes(lists:zipwith(fun erlang:element/2, Each(4), Resources)),
-      counts => lists:zipwith3(fun maps:get/3, Resources, Each(Counts), Each(null))
+      names => mqctl_text:all_from_bytes(mqctl_columns:match(Resources, {{resource, '_', '_', '$1'}, [], ['$1']})),
+      counts => mqctl_columns:lookup(Resources, Counts, null)
      }.
 
 
@@ -65,7 +64,7 @@ counts_on(Broker, Queues) ->
 %% Only persistent messages count, because a restart drops the others.
 classic_counts(Broker, Queues) ->
     Pids = lists:map(fun amqqueue:get_pid/1, Queues),
-    Local = match(Pids, {'$1', [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
+    Local = mqctl_columns:match(Pids, {'$1', [{is_pid, '$1'}, {'=:=', {node, '$1'}, {const, Broker}}], ['$1']}),
     Streams = lists:map(fun amqqueue:get_pid/1, mqctl_queues:streams()),
 
     %% `delegate` skips a queue that fails, whereas `rabbit_amqqueue:info` would fail with it.
@@ -73,33 +72,28 @@ classic_counts(Broker, Queues) ->
     {Answers, _Failures} = ask(Broker, delegate, invoke, [Local -- Streams, {gen_server2, call, [Question, 2000]}]),
 
     Answer = {'_', {ok, [{name, '$1'}, {'_', '$2'}, {'_', '$3'}, {'_', '$4'}]}},
-    match(Answers, {Answer, [], [{{'$1', [{'-', '$2', '$3'}, '$4']}}]}).
+    mqctl_columns:match(Answers, {Answer, [], [{{'$1', [{'-', '$2', '$3'}, '$4']}}]}).
 
 
 %% A member that is not the leader may not have applied its log yet, and would report too few messages.
 quorum_counts(Broker, Queues) ->
     States = ask(Broker, ets, tab2list, [ra_state]),
-    Leaders = match(States, {'$1', [{'=:=', {element, 2, '$1'}, leader}], [{element, 1, '$1'}]}),
+    Leaders = mqctl_columns:match(States, {'$1', [{'=:=', {element, 2, '$1'}, leader}], [{element, 1, '$1'}]}),
 
     Rows = lists:zip(lists:map(fun amqqueue:get_pid/1, Queues), lists:map(fun amqqueue:get_name/1, Queues)),
-    ByServer = maps:from_list(match(Rows, {{{'$1', '_'}, '$2'}, [], [{{'$1', '$2'}}]})),
+    ByServer = maps:from_list(mqctl_columns:match(Rows, {{{'$1', '_'}, '$2'}, [], [{{'$1', '$2'}}]})),
     {Names, Resources} = lists:unzip(maps:to_list(maps:with(Leaders, ByServer))),
 
     Each = fun(Value) -> lists:duplicate(length(Names), Value) end,
     Answers = ask(Broker, lists, zipwith3, [fun ra:local_query/3, lists:zip(Names, Each(Broker)), Each(fun rabbit_fifo:query_stat/1), Each(2000)]),
-    match(lists:zip(Resources, Answers), {{'$1', {ok, {'_', {'$2', '$3'}}, '_'}}, [], [{{'$1', ['$2', '$3']}}]}).
+    mqctl_columns:match(lists:zip(Resources, Answers), {{'$1', {ok, {'_', {'$2', '$3'}}, '_'}}, [], [{{'$1', ['$2', '$3']}}]}).
 
 
 %% For a stream, this is the number of messages ever written, which neither consumers nor retention can reduce.
 stream_counts(Broker) ->
     Counters = maps:to_list(ask(Broker, osiris_counters, overview, [])),
-    match(Counters, {{{osiris_writer, '$1'}, #{offset => '$2'}}, [], [{{'$1', [{'+', '$2', 1}, 0]}}]}).
+    mqctl_columns:match(Counters, {{{osiris_writer, '$1'}, #{offset => '$2'}}, [], [{{'$1', [{'+', '$2', 1}, 0]}}]}).
 
 
 ask(Broker, Module, Function, Arguments) ->
     erpc:call(Broker, Module, Function, Arguments, 5000).
-
-
-%% Does the work of a comprehension in a tenth of the time.
-match(Rows, Specification) ->
-    ets:match_spec_run(Rows, ets:match_spec_compile([Specification])).

@@ -1,7 +1,7 @@
 %% What one broker has counted since its start, for all protocols. These counters need no plugin and no setting.
 -module(mqctl_counters).
 
--export([read/0, change/3, activity/0]).
+-export([read/0, changes/3, activity/0]).
 
 
 -spec read() -> #{atom() => non_neg_integer()}.
@@ -30,11 +30,13 @@ column(Position, Table) ->
     lists:sum([ element(Position, Row) || Row <- ets:tab2list(Table) ]).
 
 
-%% Returns the total, the increase, and the increase per second.
--spec change(integer(), integer(), number()) -> [number()].
-change(Before, After, Seconds) ->
-    Increase = max(After - Before, 0),
-    [After, Increase, Increase / Seconds].
+%% Returns the total, the increase, and the increase per second of each counter.
+-spec changes([integer()], [integer()], number()) -> [[number()]].
+changes(Before, After, Seconds) ->
+    %% A counter that has fallen was reset, and has no increase.
+    Starts = lists:zipwith(fun erlang:min/2, Before, After),
+    Increase = {'-', '$2', '$1'},
+    mqctl_columns:match(lists:zip(Starts, After), {{'$1', '$2'}, [], [['$2', Increase, {'*', Increase, 1 / Seconds}]]}).
 
 
 %% The connections, and the messages per second. Takes half a second if clients are connected.

@@ -20,18 +20,13 @@ select(Selection) ->
             _ -> '_'
         end,
     Guards = [ {'=/=', '$1', Peer} || Peer <- nodes() ],
-    Records = maps:from_list(match(Rows, {{{resource, '_', queue, Name}, '$1', '$2'}, Guards, [{{{element, 1, '$_'}, '$2'}}]})),
+    Records = maps:from_list(mqctl_columns:match(Rows, {{{resource, '_', queue, Name}, '$1', '$2'}, Guards, [{{{element, 1, '$_'}, '$2'}}]})),
 
     Sizes = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [], [{{{'-', 0, '$2'}, '$1'}}]}]),
     {_, BySize} = lists:unzip(lists:sort(Sizes)),
     Unmeasured = maps:keys(maps:without(BySize, Records)),
     Largest = lists:sublist(BySize -- (BySize -- maps:keys(Records)), 200),
     #{selection => Selection, count => length(All), records => Records, asked => Largest ++ Unmeasured}.
-
-
-%% The interpreter needs ten times as long for a comprehension.
-match(Rows, Specification) ->
-    ets:match_spec_run(Rows, ets:match_spec_compile([Specification])).
 
 
 %% Returns for each queue that is asked its counts, and the time of its answer in milliseconds.
@@ -71,7 +66,7 @@ are_empty(Depths) ->
 -spec describe(map(), map(), map()) -> [map()].
 describe(#{selection := Selection, records := Records, asked := Asked}, Before, After) ->
     Unanswered = Asked -- maps:keys(After),
-    InUse = match(maps:to_list(After), {{'$1', {'$2', '_'}}, [{'=/=', '$2', {const, #{ready => 0, unacked => 0, consumers => 0}}}], ['$1']}),
+    InUse = mqctl_columns:match(maps:to_list(After), {{'$1', {'$2', '_'}}, [{'=/=', '$2', {const, #{ready => 0, unacked => 0, consumers => 0}}}], ['$1']}),
     Filled = ets:select(queue_coarse_metrics, [{{'$1', '_', '_', '$2', '_'}, [{'>', '$2', 0}], ['$1']}]),
     Consumed = ets:select(consumer_created, [{{{'$1', '_', '_'}, '_', '_', '_', '_', '_', '_'}, [], ['$1']}]),
     Active = Unanswered ++ InUse ++ Filled ++ Consumed,
@@ -83,12 +78,15 @@ describe(#{selection := Selection, records := Records, asked := Asked}, Before, 
             _ -> Records
         end,
     HasDetails = Selection =/= <<"active">> andalso Selection =/= <<"all">>,
-    [ case HasDetails of
-          true -> maps:merge(Row, details(Name, Queue, Row, is_map(Selection)));
-          false -> Row
-      end
-      || {Name, Queue} <- maps:to_list(Selected),
-         Row <- [row(Name, Queue, maps:get(Name, Before, none), maps:get(Name, After, none))] ].
+    Rows = rows(Selected, Before, After),
+    case HasDetails of
+        true ->
+            Queues = lists:zip3(maps:keys(Selected), maps:values(Selected), Rows),
+            Details = [ details(Name, Queue, Row, is_map(Selection)) || {Name, Queue, Row} <- Queues ],
+            lists:zipwith(fun maps:merge/2, Rows, Details);
+        false ->
+            Rows
+    end.
 
 
 %% One search covers the arguments and both policies. Quorum queues have a delivery limit by default. A first search in all queues
@@ -101,29 +99,31 @@ configured(Records) ->
     end.
 
 
-row({resource, Vhost, queue, Text} = Name, Queue, Before, After) ->
-    Counts =
-        case {After, ets:lookup(queue_coarse_metrics, Name), ets:lookup(queue_metrics, Name)} of
-            {{Answer, _}, _, _} ->
-                Answer;
-            {none, [{_, Ready, Unacked, _, _}], [{_, Facts, _}]} ->
-                #{ready => Ready, unacked => Unacked, consumers => proplists:get_value(consumers, Facts, 0)};
-            _ ->
-                null
-        end,
-    Growth =
-        case {Before, After} of
-            {{#{ready := Ready1, unacked := Unacked1}, Time1}, {#{ready := Ready2, unacked := Unacked2}, Time2}} ->
-                (Ready2 + Unacked2 - Ready1 - Unacked1) * 1000 / max(Time2 - Time1, 1);
-            _ ->
-                null
-        end,
-    #{
-      id => [mqctl_text:from_bytes(Vhost), mqctl_text:from_bytes(Text)],
-      type => mqctl_queues:type(Queue),
-      counts => Counts,
-      growth => Growth
-     }.
+rows(Records, Before, After) ->
+    {Names, Queues} = {maps:keys(Records), maps:values(Records)},
+    Types = mqctl_columns:once_per_key(fun(Queue) -> mqctl_queues:type(Queue) end, lists:map(fun amqqueue:get_type/1, Queues), Queues),
+    Answers = maps:from_list(mqctl_columns:match(maps:to_list(After), {{'$1', {'$2', '_'}}, [], [{{'$1', '$2'}}]})),
+    Counts = mqctl_columns:lookup(Names, maps:merge(recent_counts(Names), Answers), null),
+    Growth = mqctl_columns:lookup(Names, growth(Before, After), null),
+
+    Columns = lists:zip3(mqctl_text:resource_names(Names), Types, lists:zip(Counts, Growth)),
+    mqctl_columns:match(Columns, {{'$1', '$2', {'$3', '$4'}}, [], [#{id => '$1', type => '$2', counts => '$3', growth => '$4'}]}).
+
+
+%% Leaves out the queues that have no statistics yet. Those of a queue take 2 KB, so they are read one at a time.
+recent_counts(Names) ->
+    maps:from_list([ {Name, #{ready => Ready, unacked => Unacked, consumers => proplists:get_value(consumers, Facts, 0)}}
+                     || Name <- Names,
+                        {_, Ready, Unacked, _, _} <- ets:lookup(queue_coarse_metrics, Name),
+                        {_, Facts, _} <- ets:lookup(queue_metrics, Name) ]).
+
+
+%% Messages per second, for the queues that answered twice.
+growth(Before, After) ->
+    Readings = lists:zip3(maps:keys(After), mqctl_columns:lookup(maps:keys(After), Before, none), maps:values(After)),
+    Pattern = {'$1', {#{ready => '$2', unacked => '$3'}, '$4'}, {#{ready => '$5', unacked => '$6'}, '$7'}},
+    Changes = mqctl_columns:match(Readings, {Pattern, [], [{{'$1', {'-', {'+', '$5', '$6'}, {'+', '$2', '$3'}}, {'-', '$7', '$4'}}}]}),
+    maps:from_list([ {Name, Messages * 1000 / max(Milliseconds, 1)} || {Name, Messages, Milliseconds} <- Changes ]).
 
 
 details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
@@ -143,7 +143,7 @@ details(Name, Queue, #{counts := Counts, type := Type}, IsNamed) ->
       bindings => [ [mqctl_text:from_bytes(Exchange), mqctl_text:from_bytes(Key)]
                     || IsNamed orelse IsUnconsumed,
                        {binding, {resource, _, _, Exchange}, Key, _, _} <- rabbit_binding:list_for_destination(Name) ],
-      owner => hd([ mqctl_channels:id(Owner) || Owner <- [amqqueue:get_exclusive_owner(Queue)], is_pid(Owner) ] ++ [null]),
+      owner => hd([ hd(mqctl_channels:ids([Owner])) || Owner <- [amqqueue:get_exclusive_owner(Queue)], is_pid(Owner) ] ++ [null]),
       members => [ [Broker, Role] || IsNamed, Type =/= other, {Broker, Role} <- mqctl_queues:roles(Queue) ],
       autoDelete => amqqueue:is_auto_delete(Queue),
       size => #{

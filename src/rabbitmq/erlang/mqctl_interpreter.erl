@@ -10,6 +10,25 @@
 %% Returns a fun that calls a function of these modules, as in `Call('mqctl_text:from_bytes', [Name])`.
 -spec load(binary()) -> fun((atom(), [term()]) -> term()).
 load(Source) ->
+    %% `erl_eval` compares all variables in scope for each argument that it evaluates, and runs the linter for each key of a
+    %% map pattern. This fun runs for every call, so it comes before the other variables and has no such pattern.
+    Call = fun Call(Name, Arguments, Caller, Known) ->
+                   {Module, Case, Bindings} =
+                       case maps:find({Caller, Name, length(Arguments)}, Known) of
+                           {ok, Local} -> Local;
+                           error -> maps:get({Name, length(Arguments)}, Known)
+                       end,
+                   element(2, erl_eval:expr(Case, erl_eval:add_binding('$arguments', list_to_tuple(Arguments), Bindings), {value, Call, [Module, Known]}))
+           end,
+
+    %% Newer versions of `erl_eval` can keep their variables in a map, which halves their work.
+    NoBindings =
+        try erl_eval:binding('X', #{}) of
+            unbound -> #{}
+        catch
+            error:_ -> erl_eval:new_bindings()
+        end,
+
     %% To `erl_eval`, a call of another of these modules must look like a local call.
     Text = re:replace(Source, "(mqctl_[a-z_]+:[a-z_0-9]+)[(]", "'\\1'(", [global, {return, list}]),
 
@@ -27,18 +46,9 @@ load(Source) ->
             end,
 
     %% A function becomes a `case` over the tuple of its arguments.
-    Functions = maps:from_list([ {Key, {Module, {'case', 1, {var, 1, '$arguments'}, Cases}}}
+    Functions = maps:from_list([ {Key, {Module, {'case', 1, {var, 1, '$arguments'}, Cases}, NoBindings}}
                                  || {Module, Name, Arity, Clauses} <- Parse(Text, undefined),
                                     Cases <- [[ {clause, 1, [{tuple, 1, Patterns}], Guards, Body} || {clause, _, Patterns, Guards, Body} <- Clauses ]],
                                     Key <- [{Module, Name, Arity}, {list_to_atom(lists:concat([Module, ":", Name])), Arity}] ]),
 
-    Call = fun Call(Name, Arguments, Caller) ->
-                   {Module, Case} =
-                       case Functions of
-                           #{{Caller, Name, length(Arguments)} := Local} -> Local;
-                           #{{Name, length(Arguments)} := Remote} -> Remote
-                       end,
-                   Bindings = erl_eval:add_binding('$arguments', list_to_tuple(Arguments), erl_eval:new_bindings()),
-                   element(2, erl_eval:expr(Case, Bindings, {value, Call, [Module]}))
-           end,
-    fun(Name, Arguments) -> Call(Name, Arguments, undefined) end.
+    fun(Name, Arguments) -> Call(Name, Arguments, undefined, Functions) end.

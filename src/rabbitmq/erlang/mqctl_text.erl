@@ -1,7 +1,7 @@
 %% Carries text from clients through JSON. Clients choose the names of queues and much else, with any bytes and any length.
 -module(mqctl_text).
 
--export([from_bytes/1, from_bytes/2, all_from_bytes/1, to_bytes/1]).
+-export([from_bytes/1, from_bytes/2, all_from_bytes/1, resource_names/1, to_bytes/1]).
 
 
 %% AMQP 0-9-1 allows 255 bytes for a name, so all such names arrive whole.
@@ -51,6 +51,14 @@ all_from_bytes(Names) ->
         true -> Names;
         false -> [ from_bytes(Name) || Name <- Names ]
     end.
+
+
+%% Returns `[Vhost, Name]` for each queue or exchange.
+-spec resource_names([tuple()]) -> [[binary()]].
+resource_names(Resources) ->
+    Vhosts = all_from_bytes(mqctl_columns:match(Resources, {{resource, '$1', '_', '_'}, [], ['$1']})),
+    Names = all_from_bytes(mqctl_columns:match(Resources, {{resource, '_', '_', '$1'}, [], ['$1']})),
+    mqctl_columns:match(lists:zip(Vhosts, Names), {{'$1', '$2'}, [], [['$1', '$2']]}).
 
 
 %% Undoes `from_bytes`, unless that has truncated the text.

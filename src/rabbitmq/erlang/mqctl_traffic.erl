@@ -21,7 +21,8 @@ sample(#{<<"milliseconds">> := Milliseconds, <<"queues">> := Selection, <<"parts
             true ->
                 Before;
             false ->
-                timer:sleep(Milliseconds),
+                %% The first reading is part of the window.
+                timer:sleep(max(map_get(time, Before) + Milliseconds - erlang:monotonic_time(millisecond), 0)),
                 read(Queues)
         end,
 
@@ -51,7 +52,7 @@ part(members, _) ->
 part(hasStatistics, _) ->
     application:get_env(rabbit, collect_statistics) =:= {ok, fine};
 part(counters, #{before := #{counters := Before}, 'after' := #{counters := After}, seconds := Seconds}) ->
-    maps:map(fun(Name, Value) -> mqctl_counters:change(map_get(Name, Before), Value, Seconds) end, After);
+    maps:map(fun(Name, Value) -> hd(mqctl_counters:changes([map_get(Name, Before)], [Value], Seconds)) end, After);
 part(queueCount, #{queues := #{count := Count}}) ->
     Count;
 part(queues, #{queues := Queues, before := #{depths := Before}, 'after' := #{depths := After}}) ->

@@ -1,0 +1,23 @@
+%% Works on whole lists with compiled functions. The interpreter needs a hundred times as long for a call per element.
+-module(mqctl_columns).
+
+-export([match/2, lookup/3, once_per_key/3]).
+
+
+%% Does the work of a comprehension with one clause of an ETS match specification.
+-spec match(list(), tuple()) -> list().
+match(Rows, Clause) ->
+    ets:match_spec_run(Rows, ets:match_spec_compile([Clause])).
+
+
+-spec lookup(list(), map(), term()) -> list().
+lookup(Keys, Map, Default) ->
+    Count = length(Keys),
+    lists:zipwith3(fun maps:get/3, Keys, lists:duplicate(Count, Map), lists:duplicate(Count, Default)).
+
+
+%% Like `lists:map(Fun, Values)`, for a fun whose result depends only on the key of each value.
+-spec once_per_key(fun((Value) -> Result), list(), [Value]) -> [Result].
+once_per_key(Fun, Keys, Values) ->
+    Examples = maps:from_list(lists:zip(Keys, Values)),
+    lookup(Keys, maps:map(fun(_Key, Value) -> Fun(Value) end, Examples), null).
