@@ -5,10 +5,8 @@ use std::cmp::Reverse;
 use serde::{Serialize, Serializer};
 use strum::{Display, VariantArray};
 
+use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
-
-pub use super::finding::{Finding, Severity};
-pub(crate) use super::finding::{pods_do, with_remark};
 
 /// The layers of a release, the lowest first. Each layer needs those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, VariantArray)]

@@ -139,8 +139,3 @@ pub(crate) fn pods_do(pods: &[&str], singular: &str, plural: &str) -> String {
     let verb = if pods.len() == 1 { singular } else { plural };
     format!("{} {verb}", pods.join(", "))
 }
-
-/// A fix with a remark in a column of its own: `mqctl plan rmq     shows the remaining changes`.
-pub(crate) fn with_remark(fix: impl Into<Text>, remark: impl Into<Text>) -> Text {
-    Text::join([fix.into(), Text::remark(remark)], "     ")
-}

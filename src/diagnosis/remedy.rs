@@ -4,7 +4,6 @@
 use serde_json::{Value, json};
 
 use super::catalog::{self, ComputedFix, Match, Origin, Subject};
-use super::causes::with_remark;
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use super::{strategy, without_profile};
 use crate::chart::settings::{self, Place, Setting};
@@ -12,7 +11,7 @@ use crate::error::code::ErrorCode;
 use crate::live::references;
 use crate::live::state::VolumeNode;
 use crate::system::units::parse_thousandths;
-use crate::text::{Command, Text, mqctl, text};
+use crate::text::{Command, Text, mqctl, text, with_remark};
 
 /// The cause and the fix for the messages about one pod.
 pub(super) struct Remedy {

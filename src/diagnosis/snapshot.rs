@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde_json::Value;
 
-use super::causes::{Layer, with_remark};
+use super::causes::Layer;
 use super::evidence::probe_script::{ProbeResult, TRAFFIC};
 use super::evidence::read_brokers::{self, PartialReading, PodOutput};
 use super::evidence::saved_readings::SavedReadings;
@@ -32,7 +32,7 @@ use crate::rabbitmq::{self, BootPhase, pod_of};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
 use crate::system::units::parse_bytes;
-use crate::text::{Command, Text, mqctl, text};
+use crate::text::{Command, Text, mqctl, text, with_remark};
 use crate::ui::output;
 
 /// Seconds that a start may take on a slow node: a broker that started more recently is not a

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
+use crate::live::credentials::binding_secret::BindingSecret;
 use crate::live::credentials::generated_passwords::GeneratedPasswords;
 use crate::live::credentials::users::fetch_passwords;
 use crate::live::state::ClusterState;
-use crate::operations::credentials::bindings::Bindings;
 use crate::profile::Release;
 use crate::rabbitmq::broker;
 use crate::rabbitmq::users::{self, UserReport};
@@ -21,18 +21,18 @@ pub(super) fn find_refused(
     release: &Release,
     state: &ClusterState,
 ) -> Result<BTreeMap<String, String>> {
-    let Release { profile, names, .. } = release;
+    let Release { profile, target, names } = release;
     let Some(pod) = state.ready().next() else { return Ok(BTreeMap::new()) };
 
     let generated = GeneratedPasswords::resolve(profile, state)?;
     let mut passwords = fetch_passwords(tools, release, state.namespace, &generated)?;
-    let bindings = Bindings { tools, release, state };
 
     // An application with a binding knows only that Secret.
     let mut secrets = BTreeMap::new();
     for user in &profile.users {
         if let Some(binding) = &user.binding
-            && let Some(password) = bindings.fetch(binding).ok().and_then(|it| it.password())
+            && let Ok(secret) = BindingSecret::fetch(tools, target, binding)
+            && let Some(password) = secret.password()
         {
             passwords.by_user.insert(user.name.clone(), password);
             secrets.insert(user.name.clone(), binding.to_string());

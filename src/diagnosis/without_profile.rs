@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use super::causes::{Finding, with_remark};
+use super::finding::Finding;
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::profile::discovered::Discovered;
-use crate::text::{Command, FixStep, Text, mqctl, text};
+use crate::text::{Command, FixStep, Text, mqctl, text, with_remark};
 
 /// The commands in fixes that find a release in the cluster, or need none.
 const WITHOUT_PROFILE: &[&str] = &[

@@ -20,7 +20,7 @@ pub(crate) struct ExecutionReport {
     pub(crate) not_reached: Vec<String>,
     /// The title of the step that failed, and why.
     pub(crate) failed: Option<(String, anyhow::Error)>,
-    pub(super) findings: Vec<Box<dyn Finding>>,
+    pub(super) outputs: Vec<Box<dyn TaskOutput>>,
     /// The data after the plan, compared with the data before it.
     pub(super) comparison: Option<Comparison>,
 }
@@ -33,7 +33,7 @@ pub(crate) struct CompletedStep {
 
 /// What tasks have found out, for later tasks of the plan and for the user. A report has at most
 /// one of each type.
-pub(crate) trait Finding: Any + Send {
+pub(crate) trait TaskOutput: Any + Send {
     /// The key and the value in the JSON report. `None` if there is nothing to report.
     fn to_json(&self) -> Option<(&'static str, Value)>;
 
@@ -59,25 +59,25 @@ pub(crate) trait Finding: Any + Send {
 }
 
 impl ExecutionReport {
-    /// The finding of this type, which is empty until a task fills it.
-    pub(crate) fn finding<T: Finding + Default>(&mut self) -> &mut T {
-        if !self.findings.iter().any(|finding| is::<T>(&**finding)) {
-            self.findings.push(Box::new(T::default()));
+    /// The output of this type, which is empty until a task fills it.
+    pub(crate) fn output<T: TaskOutput + Default>(&mut self) -> &mut T {
+        if !self.outputs.iter().any(|output| is::<T>(&**output)) {
+            self.outputs.push(Box::new(T::default()));
         }
 
-        let mut findings = self.findings.iter_mut().map(|finding| &mut **finding as &mut dyn Any);
-        findings
-            .find_map(|finding| finding.downcast_mut())
+        let mut outputs = self.outputs.iter_mut().map(|output| &mut **output as &mut dyn Any);
+        outputs
+            .find_map(|output| output.downcast_mut())
             .unwrap_or_else(|| unreachable!("added above"))
     }
 
-    pub(crate) fn set<T: Finding>(&mut self, finding: T) {
-        self.findings.retain(|other| !is::<T>(&**other));
-        self.findings.push(Box::new(finding));
+    pub(crate) fn set<T: TaskOutput>(&mut self, output: T) {
+        self.outputs.retain(|other| !is::<T>(&**other));
+        self.outputs.push(Box::new(output));
     }
 
     pub(super) fn has_losses(&self) -> bool {
-        self.has_unannounced_losses() || self.findings.iter().any(|finding| finding.has_losses())
+        self.has_unannounced_losses() || self.outputs.iter().any(|output| output.has_losses())
     }
 
     fn has_unannounced_losses(&self) -> bool {
@@ -114,13 +114,13 @@ impl ExecutionReport {
         if let Some(comparison) = &self.comparison {
             report["comparison"] = comparison.to_json();
         }
-        for (key, value) in self.findings.iter().filter_map(|finding| finding.to_json()) {
+        for (key, value) in self.outputs.iter().filter_map(|output| output.to_json()) {
             report[key] = value;
         }
         report
     }
 }
 
-fn is<T: Finding>(finding: &dyn Any) -> bool {
-    finding.is::<T>()
+fn is<T: TaskOutput>(output: &dyn Any) -> bool {
+    output.is::<T>()
 }

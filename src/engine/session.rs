@@ -9,7 +9,7 @@ use super::consent::{Consent, require_consent};
 use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
-use super::report::{ExecutionReport, Finding};
+use super::report::{ExecutionReport, TaskOutput};
 use super::{Impact, Plan, chart_review, dead_letters, guard, outdated, ownership, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -86,11 +86,7 @@ impl Context {
 
         let journals = Journals::new(self, plan, None, secrets);
         let report = self.execute(plan, secrets, journals)?;
-        report
-            .findings
-            .iter()
-            .filter_map(|finding| finding.result())
-            .for_each(output::print_status);
+        report.outputs.iter().filter_map(|task| task.result()).for_each(output::print_status);
         Ok(self.print_problems(plan, report))
     }
 
@@ -110,9 +106,9 @@ impl Context {
         outcome.unwrap_or_else(|error| output::print_error(&error)) == ExitCode::Success
     }
 
-    /// Executes a plan that only gathers evidence, and returns its finding. Returns `None` with
+    /// Executes a plan that only gathers evidence, and returns its output. Returns `None` with
     /// `--dry-run`, and if the plan `is_optional` and the user cannot or does not confirm it.
-    pub(crate) fn run_reading_plan<T: Finding + Default>(
+    pub(crate) fn run_reading_plan<T: TaskOutput + Default>(
         &self,
         plan: &Plan,
         is_optional: bool,
@@ -136,7 +132,7 @@ impl Context {
         self.stop_if_interrupted()?;
         match report.failed.take() {
             Some((_, error)) => Err(error),
-            None => Ok(Some(std::mem::take(report.finding()))),
+            None => Ok(Some(std::mem::take(report.output()))),
         }
     }
 
@@ -263,7 +259,7 @@ impl Context {
         if self.json() {
             output::print_json(&report.to_json(plan));
         } else if report.failed.is_none() {
-            for page in report.findings.iter().filter_map(|finding| finding.result()) {
+            for page in report.outputs.iter().filter_map(|task| task.result()) {
                 output::print_result(page);
             }
 
@@ -277,14 +273,14 @@ impl Context {
         self.print_problems(plan, report)
     }
 
-    /// Prints the warnings of the findings, the error of the step that has failed, and the data that
+    /// Prints the warnings of the tasks, the error of the step that has failed, and the data that
     /// is missing.
     fn print_problems(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {
-        for finding in &report.findings {
-            for warning in finding.warnings() {
+        for task in &report.outputs {
+            for warning in task.warnings() {
                 output::print_warning(warning);
             }
-            if let Some(hint) = finding.hint(plan.profile_name()) {
+            if let Some(hint) = task.hint(plan.profile_name()) {
                 output::print_hint(hint);
             }
         }

@@ -210,3 +210,8 @@ macro_rules! mqctl {
 }
 
 pub(crate) use {mqctl, text};
+
+/// A fix with a remark in a column of its own: `mqctl plan rmq     shows the remaining changes`.
+pub(crate) fn with_remark(fix: impl Into<Text>, remark: impl Into<Text>) -> Text {
+    Text::join([fix.into(), Text::remark(remark)], "     ")
+}

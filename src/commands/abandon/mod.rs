@@ -3,7 +3,6 @@
 use anyhow::Result;
 use clap::Args;
 
-use crate::commands::recover;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::engine::Plan;
@@ -17,7 +16,7 @@ use crate::live::observe::{
 use crate::live::state::helm_records;
 use crate::live::{self, Live, discovery};
 use crate::operations::helm_release::repair_record;
-use crate::operations::{backup, credentials, restore};
+use crate::operations::{backup, credentials, recovery, restore};
 use crate::profile::Release;
 use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::secret::SecretStore;
@@ -82,7 +81,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
     }
 
     let plan = match live.operation() {
-        Some(OperationKind::Recover) => return recover::abandon(context, name),
+        Some(OperationKind::Recover) => return recovery::run::abandon(context, name),
         Some(OperationKind::RotatePassword | OperationKind::RotateCookie) => {
             return credentials::rotate::abandon::run(context, name, &live);
         }

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
-use crate::live::applications::{Addresses, Applications};
+use crate::live::applications::Applications;
 use crate::live::observe::StateQuery;
 use crate::live::state::ClusterState;
 use crate::live::{Live, discovery};
@@ -21,7 +21,7 @@ use crate::rabbitmq::traffic::{ClientId, Flow, Part, QueueSelection, Traffic, Tr
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
 use crate::text::printable::one_line;
-use crate::text::{Command, mqctl, text};
+use crate::text::{mqctl, text};
 
 /// The plan lists this many applications, and as many queues for each effect.
 const MOST_LINES: usize = 10;
@@ -52,18 +52,6 @@ pub struct CloseArgs {
     /// Select this address, for a client that is no pod (repeatable; default: all)
     #[arg(long, value_name = "IP", group = "clients")]
     pub address: Vec<String>,
-}
-
-/// The command that closes these clients, which have the same application and user.
-pub(crate) fn command(name: &str, addresses: &Addresses, clients: &[&ClientId]) -> Command {
-    let mut command = mqctl!["clients", "close", name];
-    for ClientId { address, .. } in clients {
-        command = match addresses.pod(address) {
-            Some(pod) => command.args(["--pod", pod]),
-            None => command.args([format!("--address={address}")]),
-        };
-    }
-    command.args([format!("--user={}", clients[0].user)])
 }
 
 pub(super) fn run(args: &CloseArgs, context: &Context) -> Result<ExitCode> {

@@ -11,8 +11,8 @@ use anyhow::Result;
 use clap::{Args, ValueEnum};
 
 use crate::context::Context;
-use crate::diagnosis::causes::Severity;
 use crate::diagnosis::collect::{DoctorInput, examine};
+use crate::diagnosis::finding::Severity;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::diagnosis::unknown::unknown;
 use crate::diagnosis::verdict::Verdict;

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 use strum::VariantArray as _;
 
-use crate::diagnosis::causes::{Finding, FindingGroup, Layer, Severity, group_by_cause};
+use crate::diagnosis::causes::{FindingGroup, Layer, group_by_cause};
+use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::rules::{RULES, findings};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::verdict::Verdict;

@@ -55,13 +55,13 @@ fn is_stdin_redirected() -> bool {
 pub(super) struct Explanation {
     /// The lines that contained lists of character codes, with texts in their place.
     decoded: Vec<String>,
-    failures: Vec<Finding>,
+    failures: Vec<KnownFailure>,
     /// The line that says most about a failure that is not in the catalogue.
     unknown: Option<String>,
 }
 
 #[derive(Serialize)]
-struct Finding {
+struct KnownFailure {
     code: ErrorCode,
     title: &'static str,
     cause: String,
@@ -71,7 +71,7 @@ struct Finding {
     source: &'static str,
 }
 
-impl Finding {
+impl KnownFailure {
     fn new(found: &Match) -> Self {
         // The cause and the fix may repeat words of the line.
         let message = found.message;
@@ -108,7 +108,7 @@ impl Explanation {
                 found.push(in_input);
             }
         }
-        let failures: Vec<Finding> = found.iter().map(Finding::new).collect();
+        let failures: Vec<KnownFailure> = found.iter().map(KnownFailure::new).collect();
 
         Self {
             unknown: failures
@@ -155,7 +155,7 @@ impl Explanation {
             // A decoded text may have several lines.
             page.append(format!("as text: {text}"));
         }
-        for Finding { code, cause, evidence, fix, risk, .. } in &self.failures {
+        for KnownFailure { code, cause, evidence, fix, risk, .. } in &self.failures {
             page.fact(format!("{code}  "), cause);
             if !self.decoded.iter().any(|line| line.ends_with(evidence)) {
                 page.line(format!("  {evidence}"));

@@ -7,12 +7,15 @@ use serde::Serialize;
 use super::listed::Listed;
 use crate::chart::EmbeddedChart;
 use crate::chart::lookup::LookupPolicy;
-use crate::commands::status;
 use crate::context::Context;
+use crate::diagnosis::health::checkup;
 use crate::diagnosis::verdict::Verdict;
 use crate::kube::target::INSTANCE;
+use crate::live::credentials;
 use crate::live::discovery::{self, Workload};
 use crate::live::state::pod::image_parts;
+use crate::profile::Release;
+use crate::rabbitmq::StatusQuery;
 use crate::text::Command;
 
 /// A profile on this computer, and the release that it describes.
@@ -176,8 +179,12 @@ impl Entry {
             None => self.workload.as_ref().map(|workload| discovery::describe(context, workload)),
         };
         // `status`, which the list then suggests, shows the error.
+        let check = |release: Release| {
+            let secrets = credentials::to_compare(context, &release)?.secrets;
+            checkup::fetch(context, &release, &secrets, StatusQuery::default(), None)
+        };
         let verdict = release.map(|release| {
-            release.and_then(|it| status::verdict(context, &it)).unwrap_or(Verdict::Unknown)
+            release.and_then(check).map_or(Verdict::Unknown, |checkup| checkup.verdict)
         });
 
         let verb = if verdict == Some(Verdict::Unhealthy) { "doctor" } else { "status" };

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::{Execution, timed_out};
-use crate::engine::report::Finding;
+use crate::engine::report::TaskOutput;
 use crate::engine::{Task, wait};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -156,7 +156,7 @@ impl TransferCheck {
 
     fn wait_until_empty(&self, run: &mut Execution<'_>) -> Result<()> {
         let limit = run.plan.timeout;
-        let before = run.report.finding::<TransferResult>().before;
+        let before = run.report.output::<TransferResult>().before;
         let total = before.map_or(0, |before| before.old.messages);
 
         let mut last: Option<ClusterInventory> = None;
@@ -172,7 +172,7 @@ impl TransferCheck {
             last = Some(inventory);
             Ok(Some(is_empty))
         })?;
-        run.report.finding::<TransferResult>().served |= last.as_ref().is_none_or(has_clients);
+        run.report.output::<TransferResult>().served |= last.as_ref().is_none_or(has_clients);
 
         if is_empty {
             return Ok(());
@@ -198,7 +198,7 @@ impl TransferCheck {
         let after = BothTotals::of(&old, Some(&new));
         run.progress.message(&format!("now: {}", self.describe(after)));
 
-        let result = run.report.finding::<TransferResult>();
+        let result = run.report.output::<TransferResult>();
         result.after = Some(after);
         result.missing = missing_queues(&old, &new);
         result.served |= has_clients(&old) || has_clients(&new);
@@ -232,7 +232,7 @@ impl TransferCheck {
         let totals = BothTotals::of(&old, Some(&new));
         run.progress.message(&format!("now: {}", self.describe(totals)));
 
-        let result = run.report.finding::<TransferResult>();
+        let result = run.report.output::<TransferResult>();
         result.before = Some(totals);
         result.after = Some(totals);
         Ok(self.require_unused(&old, &new)?)
@@ -349,7 +349,7 @@ impl TransferResult {
     }
 }
 
-impl Finding for TransferResult {
+impl TaskOutput for TransferResult {
     /// Returns whether queues are missing, or messages that no client can have consumed.
     fn has_losses(&self) -> bool {
         !self.missing.is_empty() || (self.has_fewer_messages() && !self.served)

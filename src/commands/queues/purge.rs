@@ -11,7 +11,7 @@ use super::selection::{QueueArgs, require_name};
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
-use crate::engine::report::Finding;
+use crate::engine::report::TaskOutput;
 use crate::engine::{Loss, Plan, Step, Task, lease};
 use crate::error::exit_code::ExitCode;
 use crate::kube::op::Op;
@@ -92,7 +92,7 @@ impl Task for Purge {
     }
 }
 
-impl Finding for PurgeResult {
+impl TaskOutput for PurgeResult {
     fn to_json(&self) -> Option<(&'static str, Value)> {
         let left = self.left.map(|depth| depth.ready);
         Some(("messages", json!({"purged": self.purged, "left": left})))

@@ -3,9 +3,7 @@
 use anyhow::{Error, Result};
 use clap::{Args, ValueEnum};
 
-use super::outage::Outage;
-use super::selection::{SelectedStrategy, select_requested};
-use super::{run_recovery, show_evidence};
+use super::show_evidence;
 use crate::context::Context;
 use crate::diagnosis::strategy::{Strategy, StrategyOption, recommended};
 use crate::error::exit_code::ExitCode;
@@ -13,6 +11,9 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::discovery;
 use crate::live::observe::permissions::RECOVER_PERMISSIONS;
 use crate::live::refusals::require_started;
+use crate::operations::recovery::outage::Outage;
+use crate::operations::recovery::run::run_recovery;
+use crate::operations::recovery::selection::{SelectedStrategy, select_requested};
 use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::text::mqctl;
 use crate::ui::output;

@@ -6,14 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::reason::Reason;
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::evidence::reason::Reason;
 use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder, StopRecord};
 use crate::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, ReadingSource};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::verdict::Verdict;
 use crate::kube::target::Target;
 use crate::live::failed_read::{self, FailedRead};
+use crate::operations::recovery::outage::Outage;
 use crate::text::{Style, Text, text};
 use crate::ui::page::{Page, Table};
 
@@ -49,7 +50,19 @@ impl Fact {
     }
 }
 
-impl EvidenceReport<'_> {
+impl<'a> EvidenceReport<'a> {
+    pub(crate) fn new(outage: &'a Outage) -> Self {
+        Self {
+            target: &outage.release.target,
+            chart_title: outage.release.profile.chart_title(),
+            evidence: &outage.readings.evidence,
+            saved_in: &outage.release.names.evidence,
+            problems: &outage.health.problems,
+            failed: &outage.readings.failed,
+            readers: &outage.readings.readers,
+        }
+    }
+
     /// A broker that is ready for Kubernetes but did not answer mqctl counts as a failed read.
     pub(crate) fn verdict(&self) -> Verdict {
         Verdict::new(!self.evidence.healthy() || !self.problems.is_empty(), self.failed)

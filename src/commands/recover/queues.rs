@@ -3,7 +3,6 @@
 
 use anyhow::Result;
 
-use super::outage::Outage;
 use super::print_verdict;
 use crate::context::Context;
 use crate::diagnosis::health::queue_faults;
@@ -13,6 +12,7 @@ use crate::error::exit_code::ExitCode;
 use crate::live::credentials;
 use crate::live::failed_read::FailedRead;
 use crate::operations::backup::offer;
+use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::queues::planner::repair_queues;
 use crate::rabbitmq::queues;
 use crate::system::secret::SecretStore;

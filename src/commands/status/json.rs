@@ -25,7 +25,7 @@ impl StatusReport<'_> {
             "apiVersion": "mqctl/v1",
             "kind": "Status",
             "target": self.release.target,
-            "verdict": self.verdict().word(),
+            "verdict": self.verdict.word(),
             "state": self.phase().to_string(),
             "problems": self.problems,
             "failedReads": self.failed,

@@ -11,7 +11,7 @@ use crate::system::units::count;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output::format_age;
 
-pub(super) enum LastBackup {
+pub(crate) enum LastBackup {
     WithMessages {
         note: BackupNote,
         age_seconds: u64,

@@ -1,25 +1,26 @@
-//! `mqctl status NAME`: one page from `helm list`, one `kubectl get` and one call to each broker,
-//! all in parallel.
+//! `mqctl status NAME`
 
 use anyhow::Result;
 use clap::Args;
 
 use crate::commands::options::watch::{Frame, watch};
 use crate::context::Context;
-use crate::diagnosis::verdict::Verdict;
+use crate::definitions::DefinitionsFile;
+use crate::diagnosis::drift;
+use crate::diagnosis::health::checkup::{self, ShowInterim};
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::live::{credentials, discovery};
 use crate::profile::Release;
+use crate::system::secret::SecretStore;
 use crate::text::{Text, mqctl};
+use crate::ui::screen::{InterimPage, Stream};
 use report::StatusReport;
 
-mod fetch;
 mod json;
-mod last_backup;
+pub(crate) mod last_backup;
 mod page;
-mod queues;
-mod report;
+pub(crate) mod report;
 
 /// Show the state of a release on one page
 ///
@@ -47,24 +48,41 @@ pub(crate) fn run(args: &StatusArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
     let credentials = credentials::to_compare(context, &release)?;
 
-    let advise = |error| with_next_command(error, &release);
+    let fetch = |release: &Release| {
+        fetch_report(context, release, &credentials.secrets)
+            .map_err(|error| with_next_command(error, release))
+    };
     if args.watch {
         return watch(context, &|| {
-            let release = discovery::renew(context, &release)?;
-            let report = fetch::report(context, &release, &credentials.secrets, true);
-            Ok(frame(context, &report.map_err(advise)?))
+            Ok(frame(context, &fetch(&discovery::renew(context, &release)?)?))
         });
     }
 
-    let report = fetch::report(context, &release, &credentials.secrets, true).map_err(advise)?;
+    let report = fetch(&release)?;
     frame(context, &report).print();
-    Ok(report.verdict().outcome(ExitCode::Failed))
+    Ok(report.verdict.outcome(ExitCode::Failed))
 }
 
-/// Returns the verdict that `status` would print.
-pub(super) fn verdict(context: &Context, release: &Release) -> Result<Verdict> {
-    let credentials = credentials::to_compare(context, release)?;
-    Ok(fetch::report(context, release, &credentials.secrets, false)?.verdict())
+fn fetch_report<'a>(
+    context: &Context,
+    release: &Release,
+    secrets: &'a SecretStore,
+) -> Result<StatusReport<'a>> {
+    let definitions = DefinitionsFile::readable(&release.profile);
+    let status = drift::status_query(&release.profile, definitions.as_ref());
+
+    // A person sees the page without the brokers while these are slow.
+    let show_interim: ShowInterim<'_> = &|so_far, awaited| {
+        let mut page = StatusReport::new(context, so_far, secrets, None).ok()?.page();
+        page.line(format!("still waiting for {}", awaited.join(", ")));
+        InterimPage::show(&page)
+    };
+    let is_for_person =
+        Stream::Stdout.is_screen() && !context.json() && context.globals.verbose == 0;
+
+    let checkup =
+        checkup::fetch(context, release, secrets, status, is_for_person.then_some(show_interim))?;
+    StatusReport::new(context, checkup, secrets, definitions)
 }
 
 fn frame(context: &Context, report: &StatusReport<'_>) -> Frame {

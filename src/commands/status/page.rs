@@ -55,7 +55,7 @@ impl StatusReport<'_> {
 
         // The page of a stopped or deleted release names its next command already.
         let has_next_command = matches!(phase, Phase::Stopped | Phase::NotInstalled);
-        if self.verdict() != Verdict::Healthy && !has_next_command {
+        if self.verdict != Verdict::Healthy && !has_next_command {
             body.labeled(Style::Label, "next:", mqctl!["doctor", self.release.profile.name]);
         }
 
@@ -65,8 +65,8 @@ impl StatusReport<'_> {
     }
 
     fn headline(&self) -> Text {
-        let mut verdict = self.verdict().text();
-        if self.verdict() == Verdict::Unhealthy {
+        let mut verdict = self.verdict.text();
+        if self.verdict == Verdict::Unhealthy {
             verdict.push(format!(": {}", self.phase()));
         }
         text![self.release.target.headline(), "     ", verdict, "     ", self.about()]

@@ -1,23 +1,31 @@
 //! What `status` has read, and the conclusions that its page and its JSON share.
 
+use anyhow::Result;
 use strum::Display;
 
 use super::last_backup::LastBackup;
-use super::queues::Queues;
-use crate::diagnosis::drift::Difference;
+use crate::context::Context;
+use crate::definitions::Definitions;
+use crate::diagnosis::drift::{Difference, DriftInput};
 use crate::diagnosis::finding::Finding;
+use crate::diagnosis::health::checkup::{self, Checkup};
+use crate::diagnosis::health::queue_summary::Queues;
 use crate::diagnosis::verdict::Verdict;
+use crate::kube::kubectl;
 use crate::kube::objects::Service;
+use crate::kube::target::Target;
+use crate::live::discovery;
 use crate::live::failed_read::FailedRead;
 use crate::live::state::helm_records::HelmRecords;
 use crate::live::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
 use crate::profile::Release;
-use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::rabbitmq::traffic::Activity;
+use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::text::{Command, Text, mqctl};
 
-pub(super) struct StatusReport<'a> {
+pub(crate) struct StatusReport<'a> {
     pub(super) release: Release,
     pub(super) state: ClusterState,
     pub(super) records: HelmRecords,
@@ -27,6 +35,7 @@ pub(super) struct StatusReport<'a> {
     pub(super) secrets: &'a SecretStore,
     /// What keeps the release from being healthy.
     pub(super) problems: Vec<Finding>,
+    pub(super) verdict: Verdict,
     pub(super) drift: Vec<Difference>,
     /// Who stopped the cluster by scaling it to zero.
     pub(super) scaled_to_zero: Option<ScaledToZero>,
@@ -55,7 +64,44 @@ pub(super) enum Phase {
     OtherChart,
 }
 
-impl StatusReport<'_> {
+impl<'a> StatusReport<'a> {
+    /// Adds what only the page of `status` shows.
+    pub(super) fn new(
+        context: &Context,
+        checkup: Checkup,
+        secrets: &'a SecretStore,
+        definitions: Option<Definitions>,
+    ) -> Result<Self> {
+        let Checkup { release, mut state, records, answers, queues, problems, failed, verdict } =
+            checkup;
+        let Release { target, names, .. } = &release;
+
+        // Only a release that is not running needs further reads.
+        let scaled_to_zero = fetch_scaled_to_zero(context, &release, &state)?;
+        fetch_boot_phases(context, &state.reachable(target), &mut state.pods)?;
+        let correction =
+            if state.has_existing_data() { None } else { discovery::correction(context, target) };
+
+        let answered = checkup::answered(&names.pods, &answers);
+        let drift = DriftInput { release: &release, state: &state, answers: answered, definitions };
+
+        Ok(Self {
+            drift: drift.differences(),
+            last_backup: LastBackup::of(context, target, &state),
+            release,
+            state,
+            records,
+            answers,
+            queues,
+            secrets,
+            problems,
+            verdict,
+            scaled_to_zero,
+            failed,
+            correction,
+        })
+    }
+
     /// The sum of the running brokers. `None` unless each of them has reported its part.
     pub(super) fn activity(&self) -> Option<Activity> {
         let parts: Option<Vec<Activity>> = self.running().map(|broker| broker.activity).collect();
@@ -64,10 +110,6 @@ impl StatusReport<'_> {
             published: sum.published + part.published,
             delivered: sum.delivered + part.delivered,
         })
-    }
-
-    pub(super) fn verdict(&self) -> Verdict {
-        Verdict::new(!self.problems.is_empty(), &self.failed)
     }
 
     pub(super) fn phase(&self) -> Phase {
@@ -166,4 +208,41 @@ impl StatusReport<'_> {
     pub(super) fn add_members_command(&self) -> Command {
         mqctl!["recover", self.release.profile.name]
     }
+}
+
+/// Fetches who scaled the release to zero. An operation that is half done has its own line on the
+/// page.
+fn fetch_scaled_to_zero(
+    context: &Context,
+    release: &Release,
+    state: &ClusterState,
+) -> Result<Option<ScaledToZero>> {
+    let is_zero = state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0);
+    if !is_zero || state.recovery().is_some() || state.unfinished(&release.profile).is_some() {
+        return Ok(None);
+    }
+
+    let reply =
+        context.tools.run(&kubectl::get_with_managers(&release.target), &SecretStore::default())?;
+    Ok(kubectl::items(&reply)
+        .first()
+        .and_then(|set| ScaledToZero::read(set, state.journal.stop.as_ref())))
+}
+
+/// Reads from the logs how far the booting brokers have come. Without the logs, their phase is
+/// `starting`.
+fn fetch_boot_phases(context: &Context, target: &Target, pods: &mut [BrokerPod]) -> Result<()> {
+    if !pods.iter().any(|pod| matches!(pod.state, PodState::Booting(_))) {
+        return Ok(());
+    }
+
+    let call = kubectl::logs(target, Some(LOG_LINES));
+    let logs = context.tools.run(&call, &SecretStore::default())?;
+    for BrokerPod { name, state, .. } in pods {
+        if let PodState::Booting(phase) = state {
+            let log = kubectl::container_lines(&logs.stdout, name, &target.container);
+            *phase = rabbitmq::phase(&trusted::trusted(&log), name);
+        }
+    }
+    Ok(())
 }

@@ -20,8 +20,10 @@ pub(crate) mod long_log;
 pub mod metadata_repair;
 pub mod probe_script;
 pub mod read_brokers;
+pub(crate) mod reason;
 pub mod saved_readings;
 pub mod shutdown_order;
+pub(crate) mod summary;
 pub(crate) mod unread;
 
 /// The number of Mnesia tables that a refused upgrade to 4.3 leaves behind. An intact store has

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{ExpectedHealth, Health};
-use crate::diagnosis::finding::{Finding, pods_do, with_remark};
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::live::state::PodState;
@@ -12,7 +12,7 @@ use crate::rabbitmq::{BrokerStatus, alarm};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::system::units::named;
 use crate::text::printable::one_line;
-use crate::text::{Text, mqctl, text};
+use crate::text::{Text, mqctl, text, with_remark};
 use crate::ui::output::format_bytes;
 
 impl ExpectedHealth {

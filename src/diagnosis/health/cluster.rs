@@ -2,14 +2,14 @@
 
 use super::Health;
 use super::queue_faults::{self, QueueFault};
-use crate::diagnosis::finding::{Finding, pods_do, with_remark};
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::rabbitmq::serving::{RaftRole, Serving};
 use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::system::units::count;
-use crate::text::{mqctl, text};
+use crate::text::{mqctl, text, with_remark};
 
 /// Seconds. A broker that starts while mqctl asks the others is missing from their answers.
 const SETTLED: u64 = 20;

@@ -18,10 +18,12 @@ pub(crate) use brokers::closed_vhosts;
 pub(crate) use cluster::frozen;
 
 mod brokers;
+pub(crate) mod checkup;
 mod cluster;
 pub(crate) mod fetch;
 mod objects;
 pub mod queue_faults;
+pub(crate) mod queue_summary;
 pub(crate) mod silent_nodes;
 
 /// What the profile expects of the brokers.

@@ -3,12 +3,13 @@
 use serde_json::{Value, json};
 
 use super::Health;
-use crate::diagnosis::finding::{Finding, pods_do, with_remark};
+use crate::diagnosis::finding::{Finding, pods_do};
+use crate::diagnosis::rules::journal;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::{Service, ServicePort};
 use crate::live::state::{BrokerPod, PodState};
 use crate::system::secret::SecretKind;
-use crate::text::{Command, Text, mqctl, text};
+use crate::text::{Command, Text, mqctl, text, with_remark};
 
 impl Health<'_> {
     pub(super) fn pod(&self, name: &str) -> Option<&BrokerPod> {
@@ -27,15 +28,8 @@ impl Health<'_> {
             findings.push(Finding::error(ErrorCode::HelmPending, title).fix(doctor.clone()));
         }
 
-        let unfinished = self.state.unfinished_of(&self.expected.profile, &self.target.release);
-        findings.extend(unfinished.map(|operation| operation.finding()));
-        if let Some(problem) = self.state.stored_journal.problem() {
-            findings.push(problem.finding(
-                self.target,
-                &self.names.journal,
-                &self.expected.profile,
-            ));
-        }
+        findings.extend(journal::any_unfinished(self));
+        findings.extend(journal::unusable(self));
         for claim in &self.state.claims {
             if claim.metadata.deletion_timestamp.is_some() {
                 let title = format!("Kubernetes is deleting {}", claim.metadata.name);

@@ -2,11 +2,11 @@
 
 use super::cluster::is_empty_broker;
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
-use crate::text::mqctl;
 use crate::text::printable::one_line;
+use crate::text::{mqctl, with_remark};
 
 /// Symptom: logins fail with `invalid credentials`, 401 or `ACCESS_REFUSED`.
 /// Cause: a broker reads the password only at its first boot, and stores it on its volume. The

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::applications::usage;
 use crate::chart::settings::{self, Place, Setting};
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::diagnosis::without_profile;
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::rabbitmq::versions::Series;
 use crate::rabbitmq::{BrokerStatus, alarm, wal};
-use crate::text::{Text, mqctl, text};
+use crate::text::{Text, mqctl, text, with_remark};
 use crate::ui::output::format_bytes;
 
 const MI: u64 = 1 << 20;

@@ -1,14 +1,14 @@
 //! The rules for backups that are missing, and for lost data that a backup still has.
 
 use crate::context::operation::OperationKind;
-use crate::diagnosis::causes::{Finding, Layer, with_remark};
+use crate::diagnosis::causes::Layer;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{Snapshot, duration};
 use crate::error::code::ErrorCode;
-use crate::live::state::backup::{BackupJob, BackupNote};
+use crate::live::state::backup::{BackupJob, BackupNote, create_command};
 use crate::live::state::lineage::{Cause, CurrentData, DataLoss};
-use crate::operations::backup::offer;
 use crate::system::units::count;
-use crate::text::FixStep;
+use crate::text::{FixStep, with_remark};
 
 /// Seconds by which the clocks of two computers may differ.
 const CLOCK_SKEW: i64 = 30;
@@ -52,7 +52,7 @@ pub(super) fn missing(snapshot: &Snapshot) -> Option<Finding> {
         return None;
     };
     let finding =
-        Finding::warning(ErrorCode::Backup, title).evidence(evidence).fix(offer::create(profile));
+        Finding::warning(ErrorCode::Backup, title).evidence(evidence).fix(create_command(profile));
     Some(finding.risk("each broker stops while its volume is copied"))
 }
 

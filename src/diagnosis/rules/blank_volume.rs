@@ -1,7 +1,7 @@
 //! Rules for a broker that has lost its volume while the cluster still counts it as a member.
 
 use crate::chart::ChartRef;
-use crate::diagnosis::causes::{Finding, pods_do};
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::lint::blank_member_risk;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::strategy::{Strategy, evaluate_all, recommended};

@@ -1,8 +1,8 @@
 //! Rules for brokers that lack memory.
 
 use crate::chart::settings::{Place, Setting};
-use crate::diagnosis::causes::{Finding, pods_do};
 use crate::diagnosis::evidence::probe_script::Process;
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::remedy::more_memory;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;

@@ -1,7 +1,7 @@
 //! The rules for the certificate of the built-in chart. They read its Secret, so they also work if
 //! no broker runs.
 
-use crate::diagnosis::causes::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::text::mqctl;

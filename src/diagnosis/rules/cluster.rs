@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::diagnosis::causes::{Finding, pods_do, with_remark};
 use crate::diagnosis::evidence::EMPTY_SCHEMA_TABLES;
 use crate::diagnosis::evidence::metadata_repair::MetadataRepair;
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::rabbitmq::BootPhase;
-use crate::text::mqctl;
+use crate::text::{mqctl, with_remark};
 
 /// Symptom: every pod is ready, but there are no users, virtual hosts or queues any more.
 /// Cause: a pod with RabbitMQ 4.3 migrated the metadata of a Mnesia cluster before it refused to

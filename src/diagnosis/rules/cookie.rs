@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::causes::Finding;
 use crate::diagnosis::evidence::last_run;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, IN_SECRET, Snapshot};
 use crate::diagnosis::{boot_failure, without_profile};
 use crate::error::code::ErrorCode;

@@ -1,6 +1,6 @@
 //! Rules for pods whose deletion does not end, and for volumes that Kubernetes will delete.
 
-use crate::diagnosis::causes::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;

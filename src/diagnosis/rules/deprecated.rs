@@ -13,7 +13,7 @@ use super::rejected::{captured_names, failed_start, quoted, reasons_with, runnin
 use crate::chart::find_in;
 use crate::chart::settings::{Place, Setting};
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::causes::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;

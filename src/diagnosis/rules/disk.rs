@@ -2,10 +2,10 @@
 
 use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
-use crate::text::Text;
+use crate::text::{Text, with_remark};
 use crate::ui::output;
 
 /// Symptom: the broker stops during its boot with `{error,enospc}`, and restarts again and again.

@@ -4,7 +4,7 @@
 use crate::chart::settings::{Place, Setting};
 use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::causes::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint::publishing;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;

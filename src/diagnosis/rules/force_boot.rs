@@ -3,12 +3,12 @@
 
 use crate::chart;
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::causes::Finding;
 use crate::diagnosis::evidence::broker_reading::{BrokerReading, MetadataStore};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::Container;
-use crate::operations::recovery::start_first::FORCE_BOOT_MARKER;
+use crate::live::state::pod::FORCE_BOOT_MARKER;
 use crate::rabbitmq::log::stamp::Stamp;
 use crate::text::mqctl;
 

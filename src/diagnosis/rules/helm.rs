@@ -3,13 +3,14 @@
 use serde_json::Value;
 
 use crate::chart::profile_hint;
-use crate::diagnosis::causes::{Finding, Layer, pods_do, with_remark};
+use crate::diagnosis::causes::Layer;
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::object_name;
 use crate::live::ownership;
-use crate::text::{mqctl, text};
+use crate::text::{mqctl, text, with_remark};
 
 /// Seconds after which a pending operation of Helm counts as interrupted, if the profile has no
 /// longer time limit.

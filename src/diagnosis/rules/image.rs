@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::diagnosis::catalog::Origin;
-use crate::diagnosis::causes::{Finding, pods_do};
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;

@@ -4,8 +4,8 @@
 
 use serde_json::Value;
 
-use crate::diagnosis::causes::Finding;
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint::{LintWarning, Manifests, forecast, recreate_fix};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;

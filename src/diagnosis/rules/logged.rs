@@ -2,8 +2,9 @@
 
 use super::applications::blame;
 use crate::diagnosis::catalog::{self, Match, Name, Origin};
-use crate::diagnosis::causes::{Finding, Layer};
+use crate::diagnosis::causes::Layer;
 use crate::diagnosis::evidence::last_run;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::error::code::ErrorCode;

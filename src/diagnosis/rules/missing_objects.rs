@@ -4,12 +4,12 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::system::pattern::pattern;
-use crate::text::{mqctl, text};
+use crate::text::{mqctl, text, with_remark};
 
 /// How the API server, the scheduler and the kubelet say that an object or a key is missing.
 static MISSING: LazyLock<Regex> = LazyLock::new(|| {

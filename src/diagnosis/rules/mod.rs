@@ -1,6 +1,7 @@
 //! The rules of `mqctl doctor`. Each is a pure function from the snapshot to its findings.
 
-use super::causes::{Finding, Layer};
+use super::causes::Layer;
+use super::finding::Finding;
 use super::snapshot::{BrokerSnapshot, Snapshot};
 use super::without_profile;
 use crate::error::code::ErrorCode;
@@ -25,6 +26,7 @@ mod dns;
 mod force_boot;
 mod helm;
 mod image;
+pub(crate) mod journal;
 mod lint;
 pub(crate) mod logged;
 pub(crate) mod missing_objects;
@@ -61,9 +63,8 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::other_chart)),
     (Layer::Helm, Release(helm::other_owner)),
     (Layer::Helm, Release(helm::locked)),
-    (Layer::Release, Release(release::unusable_journal)),
-    (Layer::Release, Release(release::unfinished)),
-    (Layer::Release, Release(release::interrupted_recovery)),
+    (Layer::Release, Release(journal::unfinished)),
+    (Layer::Release, Release(journal::interrupted_recovery)),
     (Layer::Release, Release(operator::not_reconciled)),
     (Layer::Release, Release(release::not_installed)),
     (Layer::Release, Release(release::namespace)),
@@ -142,7 +143,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Deletion, Broker(deletion::stuck_pod)),
     (Layer::Deletion, Broker(deletion::deleted_claim)),
     (Layer::Deletion, Release(operator::owned_claims)),
-    (Layer::Deletion, Release(release::unfinished_wait)),
+    (Layer::Deletion, Release(journal::unfinished_wait)),
     (Layer::Deletion, Release(backup::missing)),
     (Layer::Deletion, Forecast(&[ErrorCode::Grace, ErrorCode::Retention, ErrorCode::NodeName])),
 ];

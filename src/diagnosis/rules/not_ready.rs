@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use crate::diagnosis::catalog::{self, Origin};
-use crate::diagnosis::causes::{Finding, Layer, pods_do};
+use crate::diagnosis::causes::Layer;
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::remedy::Remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration, names};
 use crate::diagnosis::strategy::{Strategy, evaluate};

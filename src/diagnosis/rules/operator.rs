@@ -1,6 +1,6 @@
 //! Rules for releases that the RabbitMQ Cluster Operator runs.
 
-use crate::diagnosis::causes::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::rabbitmq_cluster::PAUSE_LABEL;

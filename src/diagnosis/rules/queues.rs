@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::health::queue_faults::{self, Cause, QueueFault, queues_have};
 use crate::diagnosis::snapshot::{Snapshot, USUAL_START};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
-use crate::text::mqctl;
+use crate::text::{mqctl, with_remark};
 
 /// Symptom: clients fail with `timed out consuming from quorum queue`, `process is stopped by
 /// supervisor` or `vhost is down`, although pods and logs may look fine.

@@ -6,11 +6,11 @@ use regex::Regex;
 
 use crate::diagnosis::boot_failure;
 use crate::diagnosis::catalog::Name;
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::versions::Series;
-use crate::text::{Text, mqctl, text};
+use crate::text::{Text, mqctl, text, with_remark};
 
 /// Symptom: each start ends with `previous_upgrade_failed`.
 /// Cause: a broker of RabbitMQ 3 was killed during its first start or during a schema upgrade, and

@@ -1,75 +1,15 @@
 //! Rules for the release, its namespace and its StatefulSet.
 
-use crate::context::operation::OperationKind;
-use crate::diagnosis::causes::{Finding, pods_do, with_remark};
+use super::journal::explaining_operation;
+use crate::diagnosis::finding::{Finding, pods_do};
 use crate::diagnosis::lint::survived;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::error::code::ErrorCode;
-use crate::live::state::{PodState, ScaledToZero, Unfinished};
-use crate::text::{Text, mqctl, text};
+use crate::live::state::{PodState, ScaledToZero};
+use crate::text::{Text, mqctl, text, with_remark};
 
 /// Seconds without a new pod after which a rollout counts as stopped.
 const ROLLOUT_PAUSE: i64 = 600;
-
-/// Symptom: pods are held back or missing, or a force boot is still enabled.
-/// Cause: a recovery was killed before it had restored everything.
-/// Source: the journal.
-pub(super) fn interrupted_recovery(snapshot: &Snapshot) -> Option<Finding> {
-    let strategy = snapshot.cluster.recovery().or_else(|| held_back_without_recovery(snapshot))?;
-    let recover = mqctl!["recover", snapshot.profile.name];
-    if let Some(lease) = snapshot.active_lease() {
-        let title = format!("a recovery ({strategy}) is in progress: {lease}");
-        let fix = with_remark(recover, "if that process has ended");
-        return Some(Finding::information(ErrorCode::Recovery, title).fix(fix));
-    }
-
-    let title = format!("a recovery ({strategy}) was interrupted");
-    let evidence =
-        format!("the journal has its progress, and `{}` continues from there", mqctl!["recover"]);
-    let finding = Finding::error(ErrorCode::Recovery, title)
-        .warning_if(snapshot.all_brokers_run())
-        .evidence(evidence)
-        .fix(recover);
-    Some(finding)
-}
-
-/// Symptom: mqctl refuses every change.
-/// Cause: the journal was edited, or a newer mqctl has written it.
-/// Source: the journal itself.
-pub(super) fn unusable_journal(snapshot: &Snapshot) -> Option<Finding> {
-    let problem = snapshot.cluster.stored_journal.problem()?;
-    Some(problem.finding(&snapshot.target, &snapshot.names.journal, &snapshot.profile.name))
-}
-
-/// Symptom: brokers are stopped or have other secrets, and mqctl refuses most commands.
-/// Cause: an operation was interrupted.
-/// Source: the journal.
-pub(super) fn unfinished(snapshot: &Snapshot) -> Option<Finding> {
-    explaining_operation(snapshot)
-        .filter(|it| it.kind != OperationKind::Recover)
-        .map(|it| it.finding())
-}
-
-/// Symptom: the brokers may run, but the last steps of a command are missing.
-/// Cause: the command was interrupted, perhaps because it waited in vain. Any problem of the
-/// brokers must be solved first, so this rule is in the last layer.
-/// Source: the journal.
-pub(super) fn unfinished_wait(snapshot: &Snapshot) -> Option<Finding> {
-    let unfinished = snapshot.cluster.unfinished(&snapshot.profile)?;
-    unfinished.kind.waits_for_brokers().then(|| unfinished.finding())
-}
-
-/// The operation that is half done, if it explains why brokers or the StatefulSet are missing.
-fn explaining_operation(snapshot: &Snapshot) -> Option<Unfinished> {
-    snapshot.cluster.unfinished(&snapshot.profile).filter(|it| !it.kind.waits_for_brokers())
-}
-
-/// Detects pods that are held back although no recovery is noted. Deleting a release also deletes
-/// the note, but the ConfigMap that holds the pods back may stay.
-fn held_back_without_recovery(snapshot: &Snapshot) -> Option<String> {
-    let is_held_back = snapshot.cluster.pods.iter().any(|pod| pod.state == PodState::HeldBack);
-    (snapshot.cluster.pods_held_back && is_held_back).then(|| "pods held back".to_owned())
-}
 
 /// Symptom: no broker answers.
 /// Cause: the StatefulSet was scaled to zero, or it does not exist. The release was never installed

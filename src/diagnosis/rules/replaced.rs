@@ -1,8 +1,8 @@
 //! The rule for volumes that are newer than the cluster. The broker joins the cluster again by
 //! itself, but the data that only its earlier volume contained is lost.
 
-use crate::diagnosis::causes::Finding;
 use crate::diagnosis::evidence::last_run::LastRun;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::helm::HelmRelease;

@@ -5,13 +5,13 @@ use std::slice;
 use super::missing_objects;
 use crate::chart::refusal;
 use crate::diagnosis::catalog::Origin;
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::remedy;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, names};
 use crate::diagnosis::strategy::{self, Strategy};
 use crate::error::code::ErrorCode;
 use crate::live::state::{PodState, VolumeNode};
-use crate::text::{mqctl, text};
+use crate::text::{mqctl, text, with_remark};
 
 /// Seconds after which a pod should be scheduled. This takes only a few seconds, even if a volume
 /// must be created first.

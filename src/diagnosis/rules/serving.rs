@@ -1,7 +1,7 @@
 //! The rules that report problems of the verdict itself, and brokers that run without being ready.
 
-use crate::diagnosis::causes::{Finding, Layer};
-use crate::diagnosis::finding::Severity;
+use crate::diagnosis::causes::Layer;
+use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::health;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, USUAL_START};
 use crate::error::code::ErrorCode;
@@ -13,6 +13,7 @@ pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
     let mut findings = Vec::new();
     for problem in &snapshot.problems {
         let (layer, may_end_by_itself) = match problem.code {
+            ErrorCode::Journal => (Layer::Release, false),
             ErrorCode::NodeLost => (Layer::Scheduling, false),
             ErrorCode::AppStopped => (Layer::Boot, false),
             ErrorCode::Frozen | ErrorCode::Partition | ErrorCode::Maintenance => {

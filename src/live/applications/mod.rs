@@ -9,7 +9,6 @@ use super::failed_read::{self, FailedRead};
 use super::observe::StateQuery;
 use super::{Live, MAX_BROKERS};
 use crate::context::Context;
-use crate::diagnosis::verdict::Verdict;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -139,7 +138,7 @@ impl Applications {
     }
 
     pub(crate) fn exit_code(&self) -> ExitCode {
-        Verdict::new(false, &self.failed).outcome(ExitCode::Failed)
+        if self.failed.is_empty() { ExitCode::Success } else { ExitCode::Unreachable }
     }
 }
 

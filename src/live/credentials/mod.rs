@@ -28,6 +28,7 @@ pub(crate) use source::{SourceCheck, try_sources};
 
 mod advice;
 pub(crate) mod approval;
+pub(crate) mod binding_secret;
 pub(crate) mod broker_check;
 mod commands;
 pub mod compare;

@@ -5,12 +5,11 @@ use std::fmt;
 use serde_json::{Value, json};
 
 use super::Journal;
-use crate::diagnosis::finding::{Finding, with_remark};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::text::printable::one_line;
-use crate::text::{Text, mqctl};
+use crate::text::{Text, mqctl, with_remark};
 
 /// The version of the format. mqctl refuses a higher one, because it would drop what it doesn't
 /// understand with its next write.
@@ -178,18 +177,11 @@ impl Problem {
             .code(ErrorCode::Journal)
     }
 
-    pub(crate) fn finding(&self, target: &Target, name: &str, profile: &str) -> Finding {
-        Finding::error(ErrorCode::Journal, self.describe(target))
-            .evidence(format!("ConfigMap {name}; mqctl changes nothing while it can't use it"))
-            .fix(self.way_out(target, name, profile))
-            .risk("an operation that was interrupted can then no longer be resumed")
-    }
-
-    fn describe(&self, target: &Target) -> String {
+    pub(crate) fn describe(&self, target: &Target) -> String {
         format!("the journal of `{}` {self}", target.release)
     }
 
-    fn way_out(&self, target: &Target, name: &str, profile: &str) -> Text {
+    pub(crate) fn way_out(&self, target: &Target, name: &str, profile: &str) -> Text {
         let abandon = mqctl!["abandon", profile];
         match self {
             Self::Damaged(_) => with_remark(abandon, "starts a new journal"),

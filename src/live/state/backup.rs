@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::lineage::Lineage;
+use crate::profile::Profile;
 use crate::profile::backup::Location;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::ParseError;
@@ -104,5 +105,15 @@ impl BackupJob {
     /// When the last run began, unless it still runs.
     pub(crate) fn last_ended_run(&self) -> Option<Timestamp> {
         self.status.last_schedule_time.filter(|_| self.status.active.is_empty())
+    }
+}
+
+/// The command for a new backup. It never names the repository of the last one: anyone in the
+/// namespace can change that note, and would then get the backup.
+pub(crate) fn create_command(profile: &Profile) -> Command {
+    let create = mqctl!["backup", "create", profile.name];
+    match profile.backup.repository {
+        Some(_) => create,
+        None => create.args(["--repository", "backups"]),
     }
 }

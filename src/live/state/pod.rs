@@ -22,6 +22,10 @@ const IMAGE_ERRORS: [&str; 5] = [
 const CREATION_ERRORS: [&str; 2] = ["CreateContainerConfigError", "CreateContainerError"];
 /// The init container of the built-in chart that keeps a blank member out of its cluster.
 pub(crate) const PEER_CHECK: &str = "peer-check";
+/// The file that says that this pod has already forced a boot. In the built-in chart `/tmp` is a
+/// volume, so a container that restarts in the same pod is not forced again. With other charts it
+/// is, until the force boot is switched off.
+pub(crate) const FORCE_BOOT_MARKER: &str = "/tmp/mqctl-forced";
 /// The exit code with which it does so.
 const BLANK_MEMBER: i64 = 75;
 

@@ -4,7 +4,6 @@ use serde_json::{Value, json};
 
 use super::ClusterState;
 use crate::context::operation::OperationKind;
-use crate::diagnosis::finding::{Finding, with_remark};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::{Operation, Outcome};
@@ -214,26 +213,6 @@ impl Unfinished {
             .code(if is_recovery { ErrorCode::Recovery } else { ErrorCode::Unfinished })
             .hint(self.finish.clone().comment("finishes it"))
             .hint(self.abandon.clone().comment("abandons it"))
-    }
-
-    pub(crate) fn finding(&self) -> Finding {
-        // A new backup would stop the brokers again, and needs a repository.
-        let fix = if self.kind == OperationKind::Backup {
-            with_remark(self.abandon.clone(), "starts the brokers that it has stopped")
-        } else {
-            with_remark(self.finish.clone(), text!["or abandon it: ", self.abandon.clone()])
-        };
-
-        let finding = Finding::error(ErrorCode::Unfinished, &self.description)
-            .evidence("the journal has the operation, and no process works on it")
-            .fix(fix);
-        if matches!(
-            self.kind,
-            OperationKind::Rebuild | OperationKind::Restore | OperationKind::Purge
-        ) {
-            return finding.risk("finishing it deletes the old volumes with their messages");
-        }
-        finding
     }
 
     /// The description and both ways out, in one line.

@@ -15,7 +15,7 @@ use super::manifest::Manifest;
 use super::repository::Backup;
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
-use crate::engine::report::Finding;
+use crate::engine::report::TaskOutput;
 use crate::engine::{Step, Task, wait};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -206,7 +206,7 @@ impl Comparison {
     }
 }
 
-impl Finding for Comparison {
+impl TaskOutput for Comparison {
     fn to_json(&self) -> Option<(&'static str, Value)> {
         Some(("queues", json!(self.0)))
     }

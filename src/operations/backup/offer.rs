@@ -1,26 +1,17 @@
 //! Offers a backup or a restore in the plans of other commands.
 
+use crate::live::state::backup::create_command;
 use crate::live::state::lineage::{self, DataLoss, RECOMMENDED_FOR};
 use crate::live::state::{BrokerSet, ClusterState};
 use crate::profile::{Profile, Release};
 use crate::system::units::count;
-use crate::text::{Command, Text, mqctl, text};
+use crate::text::{Text, text};
 
 /// `None` unless all brokers run, which a backup needs.
 pub(crate) fn backup_first(release: &Release, state: &ClusterState) -> Option<Text> {
     state.stateful_set.as_ref().filter(|set| set.replicas > 0 && BrokerSet::all_ready(set))?;
 
-    Some(text!["only a backup can undo this; make one first: ", create(&release.profile)])
-}
-
-/// The command for a new backup. It never names the repository of the last one: anyone in the
-/// namespace can change that note, and would then get the backup.
-pub(crate) fn create(profile: &Profile) -> Command {
-    let create = mqctl!["backup", "create", profile.name];
-    match profile.backup.repository {
-        Some(_) => create,
-        None => create.args(["--repository", "backups"]),
-    }
+    Some(text!["only a backup can undo this; make one first: ", create_command(&release.profile)])
 }
 
 /// For a plan that loses data: a backup if one is possible, and else the last one. After an earlier

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::exposure::missing_address;
 use crate::engine::execution::Execution;
-use crate::engine::report::Finding;
+use crate::engine::report::TaskOutput;
 use crate::engine::{Task, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -170,7 +170,7 @@ struct ReachableAddress {
     answers: bool,
 }
 
-impl Finding for ReachableAddress {
+impl TaskOutput for ReachableAddress {
     fn to_json(&self) -> Option<(&'static str, Value)> {
         let mut json = self.address.to_json(&self.username);
         json["answers"] = self.answers.into();

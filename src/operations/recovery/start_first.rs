@@ -11,13 +11,9 @@ use crate::engine::{Condition, Impact, Step};
 use crate::error::Failure;
 use crate::helm;
 use crate::kube::{kubectl, recovery};
+use crate::live::state::pod::FORCE_BOOT_MARKER;
 use crate::operations::brokers::{roll, statefulset};
 use crate::rabbitmq::broker::Function;
-
-/// The file that says that this pod has already forced a boot. In the built-in chart `/tmp` is a
-/// volume, so a container that restarts in the same pod is not forced again. With other charts it
-/// is, until the force boot is switched off.
-pub(crate) const FORCE_BOOT_MARKER: &str = "/tmp/mqctl-forced";
 
 const ENTRY_POINT: &str = include_str!("entry_point.sh");
 

@@ -12,7 +12,7 @@ use crate::diagnosis::evidence::broker_reading::BrokerReading;
 use crate::diagnosis::evidence::probe_script::script;
 use crate::diagnosis::evidence::read_brokers::{BrokerReadings, ReadRequest};
 use crate::engine::execution::Execution;
-use crate::engine::report::Finding;
+use crate::engine::report::TaskOutput;
 use crate::engine::{Plan, Step, Task};
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
@@ -236,7 +236,7 @@ impl Task for ReadVolumes {
 #[derive(Default)]
 struct VolumeOutputs(Vec<Result<String, String>>);
 
-impl Finding for VolumeOutputs {
+impl TaskOutput for VolumeOutputs {
     fn to_json(&self) -> Option<(&'static str, Value)> {
         None
     }

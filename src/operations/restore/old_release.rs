@@ -6,7 +6,7 @@ use anyhow::Result;
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
-use crate::engine::report::Finding as _;
+use crate::engine::report::TaskOutput as _;
 use crate::engine::{Step, Task};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -266,7 +266,7 @@ impl Task for DeleteOldVolumes {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        if run.report.finding::<Comparison>().has_losses() {
+        if run.report.output::<Comparison>().has_losses() {
             run.done_message = Some("old volumes kept, because messages are missing".to_owned());
             return Ok(());
         }

@@ -22,12 +22,14 @@ use crate::error::{ErrorKind, Failure};
 use crate::text::{flags, printable};
 use crate::ui::{output, spinner};
 
+pub(crate) use batch::Batch;
 use capture::Capture;
 use stdin::OpenInput;
 pub(crate) use stdin::compress;
 pub use stdin::{Stdin, StdinPart, StdinSource};
 pub(crate) use user_programs::Output;
 
+mod batch;
 mod capture;
 mod filtered;
 mod pipe;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use mqctl::commands::doctor::page::{CodeFilter, Diagnosis};
-use mqctl::diagnosis::causes::Severity;
 use mqctl::diagnosis::evidence::read_brokers::{PodOutput, ProbeOutput};
+use mqctl::diagnosis::finding::Severity;
 use mqctl::diagnosis::snapshot::{Snapshot, SnapshotInput};
 use mqctl::error::code::ErrorCode;
 use mqctl::kube::target;

@@ -9,7 +9,7 @@ use crate::chart::ResourceNames;
 use crate::commands::queues::live_queue::ask;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
-use crate::engine::report::Finding;
+use crate::engine::report::TaskOutput;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -142,7 +142,7 @@ struct MoveCount {
     left: Option<u64>,
 }
 
-impl Finding for MoveCount {
+impl TaskOutput for MoveCount {
     fn to_json(&self) -> Option<(&'static str, Value)> {
         Some(("messages", json!({"moved": self.moved, "left": self.left})))
     }

@@ -1,13 +1,13 @@
 //! The rules for queues that fill up.
 
 use super::{blame, consumers};
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
 use crate::system::units::{approximate, format_number, format_rate, named, whole};
-use crate::text::text;
+use crate::text::{text, with_remark};
 use crate::ui::output::format_age;
 
 /// So many messages are a problem. In a queue that grows without a consumer, a tenth of them are.

@@ -2,15 +2,14 @@
 
 use std::cmp::Reverse;
 
-use super::{first_few, in_window};
-use crate::commands::clients::close;
-use crate::diagnosis::causes::{Finding, with_remark};
+use super::{close_command, first_few, in_window};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::live::applications::Source;
 use crate::rabbitmq::traffic::{ClientId, Counter};
 use crate::system::units::{count, format_number};
-use crate::text::{Text, mqctl, text};
+use crate::text::{Text, mqctl, text, with_remark};
 
 /// The pools of client libraries hold up to some dozen idle connections or channels.
 const LEAKED_CONNECTIONS: usize = 100;
@@ -66,7 +65,7 @@ pub(crate) fn leak(snapshot: &Snapshot, clients: &[&ClientId]) -> Option<Finding
         count(traffic.sum(&leaking, |client| client.idle_connections), "connection"),
         count(traffic.sum(&leaking, |client| client.idle_channels), "channel")
     );
-    let close = close::command(&snapshot.profile.name, &applications.addresses, &leaking);
+    let close = close_command(snapshot, &leaking);
     let finding = Finding::warning(ErrorCode::Leak, title)
         .evidence(format!("opened by {}", applications.describe_group(&leaking)))
         .evidence(idle)

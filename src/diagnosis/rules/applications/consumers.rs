@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{backlog, blame, in_window};
-use crate::commands::clients::close;
-use crate::diagnosis::causes::{Finding, with_remark};
+use super::{backlog, blame, close_command, in_window};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{ClientId, Count, Flow, QueueTraffic};
 use crate::system::units::{count, format_number};
-use crate::text::{Text, text};
+use crate::text::{Text, text, with_remark};
 use crate::ui::output::format_age;
 
 /// A consumer with so many unacknowledged messages does not work on one long job.
@@ -34,8 +33,7 @@ pub(crate) fn unacknowledged(snapshot: &Snapshot, queue: &QueueTraffic) -> Optio
     };
     let clients = queue.clients(is_stalled);
     let groups = applications.group(clients.iter().copied()).into_values();
-    let commands =
-        groups.map(|group| close::command(&snapshot.profile.name, &applications.addresses, &group));
+    let commands = groups.map(|group| close_command(snapshot, &group));
 
     let risk = if queue.owner.is_some() || queue.auto_delete {
         "the queue is temporary, and is deleted with its messages"

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::backlog::has_consumer;
-use crate::diagnosis::causes::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::dead_letters::AtMostOnce;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::first_few;
-use crate::diagnosis::causes::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{Link, LinkKind};

@@ -2,13 +2,13 @@
 //! broker since its start, so a loss that has ended is only information.
 
 use super::{blame, first_few, in_window, queues};
-use crate::diagnosis::causes::{Finding, with_remark};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{ClientId, Count, Counter, Flow, QueueTraffic};
 use crate::rabbitmq::versions::Series;
 use crate::system::units::{count, format_number, named};
-use crate::text::{mqctl, text};
+use crate::text::{mqctl, text, with_remark};
 
 /// A publisher that is still connected is reported if it has lost so many messages.
 const MANY_UNROUTABLE: u64 = 100;

@@ -2,9 +2,10 @@
 
 use std::cmp::Reverse;
 
-use crate::diagnosis::causes::Finding;
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
+use crate::text::{Command, mqctl};
 
 pub(super) mod backlog;
 pub(super) mod connections;
@@ -57,4 +58,16 @@ pub(super) fn blame(snapshot: &Snapshot, role: &str, clients: Vec<&ClientId>) ->
 /// Such as `in 4 s`.
 fn in_window(snapshot: &Snapshot) -> String {
     format!("in {} s", snapshot.applications.traffic.window.as_secs())
+}
+
+/// The command that closes these clients, which have the same application and user.
+fn close_command(snapshot: &Snapshot, clients: &[&ClientId]) -> Command {
+    let mut command = mqctl!["clients", "close", snapshot.profile.name];
+    for ClientId { address, .. } in clients {
+        command = match snapshot.applications.addresses.pod(address) {
+            Some(pod) => command.args(["--pod", pod]),
+            None => command.args([format!("--address={address}")]),
+        };
+    }
+    command.args([format!("--user={}", clients[0].user)])
 }

@@ -2,12 +2,12 @@
 
 use std::cmp::Reverse;
 
-use super::blame;
-use crate::commands::clients::close;
-use crate::diagnosis::causes::{Finding, with_remark};
+use super::{blame, close_command};
+use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
 use crate::system::units::count;
+use crate::text::with_remark;
 use crate::ui::output::format_bytes;
 
 /// A queue or a client is named if it has this part of what the broker uses: a tenth.
@@ -63,7 +63,7 @@ fn add_transaction(finding: Finding, snapshot: &Snapshot, notable: u64) -> Findi
 
     let size = format_bytes(client.uncommitted_bytes);
     let messages = count(client.uncommitted, "message");
-    let close = close::command(&snapshot.profile.name, &applications.addresses, &[id]);
+    let close = close_command(snapshot, &[id]);
     finding
         .evidence(format!("an open transaction takes {size} with {messages}"))
         .evidence_lines(blame(snapshot, "opened by", vec![id]))

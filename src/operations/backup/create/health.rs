@@ -133,7 +133,7 @@ impl WarnOfProblems {
 
 struct RemainingProblem(String);
 
-impl report::Finding for RemainingProblem {
+impl report::TaskOutput for RemainingProblem {
     fn to_json(&self) -> Option<(&'static str, Value)> {
         None
     }

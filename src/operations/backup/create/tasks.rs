@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::chart::ResourceNames;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
-use crate::engine::report::Finding;
+use crate::engine::report::TaskOutput;
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -37,7 +37,7 @@ struct Results {
     warnings: Vec<String>,
 }
 
-impl Finding for Results {
+impl TaskOutput for Results {
     fn warnings(&self) -> Vec<String> {
         self.warnings.clone()
     }
@@ -162,7 +162,7 @@ impl Task for CountMessages {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let census = Census::fetch(run, &self.0)?;
-        run.report.finding::<Results>().counts.push((self.0.clone(), census));
+        run.report.output::<Results>().counts.push((self.0.clone(), census));
         Ok(())
     }
 }
@@ -194,7 +194,7 @@ impl Task for CopyVolume {
         );
 
         run.done_message = Some(format!("{} copied ({})", copy.pod, format_bytes(archive.0)));
-        run.report.finding::<Results>().archives.insert(self.ordinal, archive);
+        run.report.output::<Results>().archives.insert(self.ordinal, archive);
         Ok(())
     }
 }
@@ -225,7 +225,7 @@ impl Task for WriteManifest {
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let Backup { repository, entry, manifest } = &*self.0;
         let mut manifest = manifest.clone();
-        run.report.finding::<Results>().complete(&mut manifest);
+        run.report.output::<Results>().complete(&mut manifest);
 
         let json = serde_json::to_vec_pretty(&manifest)?;
         repository.put(entry, MANIFEST, &mut |file| Ok(file.write_all(&json)?))?;
@@ -237,7 +237,7 @@ impl Task for WriteManifest {
             journal.failed_backup = None;
         });
 
-        let results = run.report.finding::<Results>();
+        let results = run.report.output::<Results>();
         results.note = Some(note.without_lineage());
         if let Err(error) = recorded {
             let problem = "the backup is complete, but `status` and `doctor` won't know of it";
@@ -263,7 +263,7 @@ impl Task for DeleteBackups {
         if let Err(error) = self.repository.delete(&self.entries) {
             run.done_message = Some("earlier backups stay".to_owned());
             run.report
-                .finding::<Results>()
+                .output::<Results>()
                 .warnings
                 .push(format!("earlier backups were not deleted: {error:#}"));
         }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::{Execution, timed_out};
-use crate::engine::report::Finding as _;
+use crate::engine::report::TaskOutput as _;
 use crate::engine::{Task, wait};
 use crate::kube::objects::pod::Pod;
 use crate::kube::op::Op;
@@ -113,7 +113,7 @@ impl Task for MarkVerified {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         // The repository may be read-only for this user.
-        if !run.report.finding::<Comparison>().has_losses()
+        if !run.report.output::<Comparison>().has_losses()
             && let Err(error) = self.0.mark_verified(Timestamp(run.context.now().as_second()))
         {
             run.progress.message(&format!("the result is not recorded: {error:#}"));

@@ -1,10 +1,9 @@
 //! The keys of a binding, after the Service Binding specification for Kubernetes.
 
-use std::collections::BTreeMap;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::live::credentials::binding_secret::Data;
 use crate::live::credentials::tls_secret::TlsSecret;
 use crate::profile::Release;
 use crate::rabbitmq::uri::percent_encode;
@@ -15,9 +14,6 @@ pub(super) const AUTHORITY: &str = "ca.crt";
 
 /// The keys that contain the password.
 pub(crate) const WITH_PASSWORD: [&str; 2] = ["password", "uri"];
-
-/// The values of a Secret as base64. A key with `None` must not exist.
-pub(super) type Data = BTreeMap<&'static str, Option<String>>;
 
 #[derive(Debug)]
 pub(crate) struct Content {

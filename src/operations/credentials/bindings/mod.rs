@@ -15,17 +15,16 @@ use crate::error::{Failure, error_code_of};
 use crate::kube::annotations::BINDINGS;
 use crate::kube::kubectl;
 use crate::kube::op::Op;
+use crate::live::credentials::binding_secret::BindingSecret;
 use crate::live::state::ClusterState;
 use crate::operations::deploy::steps::users;
 use crate::profile::Release;
 use crate::rabbitmq::users::{Binding, Passwords};
 use crate::system::process::CommandRunner;
 use content::Content;
-use secret::BindingSecret;
 use tasks::{DeleteBinding, WriteBinding};
 
 pub(crate) mod content;
-pub(crate) mod secret;
 mod tasks;
 
 /// Reads the bindings of a release, and plans their changes.

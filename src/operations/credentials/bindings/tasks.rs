@@ -4,8 +4,7 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::content::{Content, Data};
-use super::secret::{BindingSecret, owner, target_of};
+use super::content::Content;
 use crate::chart::ResourceNames;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
@@ -15,6 +14,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::live::credentials::binding_secret::{BindingSecret, Data, owner, target_of};
 use crate::live::credentials::tls_secret::TlsSecret;
 use crate::live::observe::fetch_object;
 use crate::rabbitmq::users::Binding;

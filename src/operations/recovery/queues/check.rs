@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
-use crate::engine::report::Finding;
+use crate::engine::report::TaskOutput;
 use crate::engine::{Impact, Task, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -46,7 +46,7 @@ impl Task for CountMessages {
         };
         run.progress.message(&message);
 
-        run.report.finding::<MessageCounts>().before = before;
+        run.report.output::<MessageCounts>().before = before;
         Ok(())
     }
 }
@@ -76,7 +76,7 @@ impl Task for WaitForQueueLeaders {
             return Err(leaderless_error(&self.pod, &overview).into());
         }
 
-        let counts = run.report.finding::<MessageCounts>();
+        let counts = run.report.output::<MessageCounts>();
         let mut message = format!(
             "{}, each with a leader, {}",
             count(overview.queues.len(), "queue"),
@@ -122,7 +122,7 @@ impl MessageCounts {
     }
 }
 
-impl Finding for MessageCounts {
+impl TaskOutput for MessageCounts {
     fn to_json(&self) -> Option<(&'static str, Value)> {
         let counted = json!({
             "before": self.before.as_ref().map(totals),

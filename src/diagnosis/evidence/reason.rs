@@ -3,10 +3,10 @@
 use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder};
 use crate::diagnosis::evidence::{Conclusion, Evidence, Quorum};
 
-pub(super) struct Reason {
+pub(crate) struct Reason {
     /// Scripts read the code, so it never changes.
-    pub(super) code: &'static str,
-    pub(super) message: String,
+    pub(crate) code: &'static str,
+    pub(crate) message: String,
 }
 
 impl Reason {
@@ -14,7 +14,7 @@ impl Reason {
         Self { code, message: message.into() }
     }
 
-    pub(super) fn of(evidence: &Evidence) -> Self {
+    pub(crate) fn of(evidence: &Evidence) -> Self {
         let has_lost_metadata = evidence.without_metadata().next().is_some();
         match &evidence.conclusion {
             Conclusion::Running(_) | Conclusion::Mixed if has_lost_metadata => Self::new(

@@ -1,10 +1,11 @@
 //! The Secret of one binding as the cluster has it, and whether mqctl may change it.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use anyhow::Result;
+use base64::Engine as _;
 
-use super::content::Data;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::annotations::BINDING_OF;
@@ -17,25 +18,28 @@ use crate::system::process::CommandRunner;
 use crate::system::secret::{Secret, SecretStore};
 use crate::text::printable::one_line;
 
+/// The values of a Secret as base64. A key with `None` must not exist.
+pub(crate) type Data = BTreeMap<&'static str, Option<String>>;
+
 pub(crate) struct BindingSecret {
-    pub(super) binding: Binding,
+    pub(crate) binding: Binding,
     /// The target of the release.
     release: Target,
     object: Option<SecretObject>,
 }
 
 /// The target for calls in the namespace of the application.
-pub(super) fn target_of(release: &Target, binding: &Binding) -> Target {
+pub(crate) fn target_of(release: &Target, binding: &Binding) -> Target {
     Target { namespace: binding.namespace.clone(), ..release.clone() }
 }
 
 /// The value of [`BINDING_OF`].
-pub(super) fn owner(release: &Target) -> String {
+pub(crate) fn owner(release: &Target) -> String {
     format!("{}/{}", release.namespace, release.release)
 }
 
 impl BindingSecret {
-    pub(super) fn fetch(
+    pub(crate) fn fetch(
         tools: &CommandRunner,
         release: &Target,
         binding: &Binding,
@@ -46,7 +50,7 @@ impl BindingSecret {
     }
 
     /// The Secret, if it exists and belongs to the release.
-    pub(super) fn own(&self) -> Option<&SecretObject> {
+    pub(crate) fn own(&self) -> Option<&SecretObject> {
         let owner = owner(&self.release);
         self.object.as_ref().filter(|secret| secret.metadata.annotation(BINDING_OF) == Some(&owner))
     }
@@ -55,13 +59,13 @@ impl BindingSecret {
         self.own()?.decode("password")
     }
 
-    pub(super) fn changed_keys(&self, desired: &Data) -> BTreeSet<&'static str> {
+    pub(crate) fn changed_keys(&self, desired: &Data) -> BTreeSet<&'static str> {
         let actual = |key: &str| self.own()?.data.get(key);
         let changed = desired.iter().filter(|(key, value)| actual(key) != value.as_ref());
         changed.map(|(key, _)| *key).collect()
     }
 
-    pub(super) fn require_own_or_missing(&self) -> Result<(), Failure> {
+    pub(crate) fn require_own_or_missing(&self) -> Result<(), Failure> {
         if self.object.is_none() || self.own().is_some() {
             return Ok(());
         }
@@ -92,7 +96,7 @@ impl BindingSecret {
 
     /// mqctl creates only the namespace of the release. A namespace that the user may not read
     /// counts as present.
-    pub(super) fn require_namespace(&self, tools: &CommandRunner) -> Result<()> {
+    pub(crate) fn require_namespace(&self, tools: &CommandRunner) -> Result<()> {
         let namespace = &self.binding.namespace;
         if *namespace == self.release.namespace {
             return Ok(());
@@ -111,7 +115,7 @@ impl BindingSecret {
             .into())
     }
 
-    pub(super) fn require_permission(
+    pub(crate) fn require_permission(
         &self,
         tools: &CommandRunner,
         verb: &'static str,

@@ -1,21 +1,10 @@
-//! The sentence with which `recover` begins. It needs no helper pod.
+//! The outage in one sentence, with which `recover` begins. It needs no helper pod.
 
-use super::outage::Outage;
-use crate::diagnosis::evidence::BrokerEvidence;
+use crate::diagnosis::evidence::{BrokerEvidence, Evidence};
 use crate::diagnosis::finding::pods_do;
-use crate::text::Style;
-use crate::ui::page::Page;
+use crate::live::state::ClusterState;
 
-pub(super) fn page(outage: &Outage) -> Page {
-    let mut page = Page::new();
-    page.labeled(Style::Label, "problem:", sentence(outage));
-    page.blank();
-    page
-}
-
-fn sentence(outage: &Outage) -> String {
-    let Outage { state, readings, .. } = outage;
-    let evidence = &readings.evidence;
+pub(crate) fn describe(state: &ClusterState, evidence: &Evidence) -> String {
     if let Some(strategy) = state.recovery() {
         return format!("a recovery ({strategy}) was interrupted");
     }
@@ -46,18 +35,16 @@ fn sentence(outage: &Outage) -> String {
             format!("clients are served by only {running} of {} brokers", evidence.nodes.len())
         }
     };
-    match deadlock(outage) {
+    match deadlock(state, evidence) {
         Some(deadlock) => format!("{extent}: {deadlock}"),
         None => format!("{extent} ({})", states(&stopped)),
     }
 }
 
 /// Describes a broker that waits for peers while an `OrderedReady` StatefulSet waits for it.
-fn deadlock(outage: &Outage) -> Option<String> {
-    let Outage { state, readings, .. } = outage;
+fn deadlock(state: &ClusterState, evidence: &Evidence) -> Option<String> {
     state.stateful_set.as_ref().filter(|set| !set.parallel && set.replicas > 1)?;
 
-    let evidence = &readings.evidence;
     let waiting = &evidence.nodes.iter().find(|node| node.waits_for_peers())?.pod;
     let uncreated = evidence.pods_where(|node| state.pods.iter().all(|pod| pod.name != node.pod));
     if uncreated.is_empty() {

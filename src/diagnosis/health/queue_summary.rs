@@ -10,27 +10,27 @@ use crate::rabbitmq::queue_report::{LARGEST, QueueSize};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
 use crate::rabbitmq::{BrokerStatus, pod_of};
 
-pub(super) struct Queues {
+pub(crate) struct Queues {
     /// `None` if no broker has reported the queues.
-    pub(super) total: Option<u64>,
+    pub(crate) total: Option<u64>,
     /// The number of queues in each state that occurs. `None` if the states are unknown.
-    pub(super) states: Option<BTreeMap<QueueState, u64>>,
-    pub(super) largest: Vec<QueueSize>,
+    pub(crate) states: Option<BTreeMap<QueueState, u64>>,
+    pub(crate) largest: Vec<QueueSize>,
     /// The queues that run with too few copies of their messages, if there are any.
-    pub(super) missing_copies: Option<MissingCopies>,
+    pub(crate) missing_copies: Option<MissingCopies>,
     /// Why the states are unknown although a broker has tried to read them.
-    pub(super) failed: Option<FailedRead>,
+    pub(crate) failed: Option<FailedRead>,
 }
 
-pub(super) struct MissingCopies {
-    pub(super) message: String,
+pub(crate) struct MissingCopies {
+    pub(crate) message: String,
     /// The queues and their members, one line for each state.
-    pub(super) details: Vec<String>,
+    pub(crate) details: Vec<String>,
 }
 
 impl Queues {
     /// `pods` are the pods that the release has or should have.
-    pub(super) fn from_answers(answers: &[Result<BrokerStatus, String>], pods: &[String]) -> Self {
+    pub(crate) fn from_answers(answers: &[Result<BrokerStatus, String>], pods: &[String]) -> Self {
         let running: Vec<&BrokerStatus> =
             answers.iter().flatten().filter(|answer| answer.running == Some(true)).collect();
 
@@ -60,7 +60,7 @@ impl Queues {
     }
 
     /// A text such as `35 running` or `35: 33 running, 2 without a majority`.
-    pub(super) fn describe(&self) -> Option<String> {
+    pub(crate) fn describe(&self) -> Option<String> {
         let states = self.states.iter().flatten();
         let parts: Vec<String> =
             states.map(|(state, number)| format!("{number} {}", word(*state))).collect();
@@ -73,7 +73,7 @@ impl Queues {
     }
 
     /// A text such as `orders 900, bills in shop 12`, or `None` if no queue has a message.
-    pub(super) fn describe_largest(&self) -> Option<String> {
+    pub(crate) fn describe_largest(&self) -> Option<String> {
         if self.largest.is_empty() {
             return None;
         }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::page::EvidenceReport;
 use super::selection::SelectedStrategy;
 use crate::chart::ChartRef;
 use crate::context::Context;
@@ -242,13 +241,13 @@ impl Outage {
     }
 
     /// Returns why a strategy that the evidence allows cannot be planned.
-    pub(super) fn planning_failure(&self, option: &StrategyOption) -> Option<Failure> {
+    pub(crate) fn planning_failure(&self, option: &StrategyOption) -> Option<Failure> {
         let selected = SelectedStrategy::new(option.strategy, option.details.clone().ok()?);
         self.plan(&selected, "recover", &[], self.release.profile.timeouts.boot).err()
     }
 
     /// `outgoing` contains the Secrets that a Helm revision within the recovery would delete.
-    pub(super) fn plan(
+    pub(crate) fn plan(
         &self,
         selected: &SelectedStrategy,
         command: &'static str,
@@ -280,18 +279,6 @@ impl Outage {
             recovery::replace::replace(&input, &self.queues)
         } else {
             recovery::recover(&input)
-        }
-    }
-
-    pub(crate) fn report(&self) -> EvidenceReport<'_> {
-        EvidenceReport {
-            target: &self.release.target,
-            chart_title: self.release.profile.chart_title(),
-            evidence: &self.readings.evidence,
-            saved_in: &self.release.names.evidence,
-            problems: &self.health.problems,
-            failed: &self.readings.failed,
-            readers: &self.readings.readers,
         }
     }
 

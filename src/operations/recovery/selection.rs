@@ -1,32 +1,27 @@
-//! Selects the strategy to run: by the flags, by an interrupted recovery, or by asking the user.
+//! Decides whether a strategy may run, and whether an interrupted recovery continues instead.
 
 use anyhow::Result;
 
 use super::outage::Outage;
-use super::{RecoverArgs, StrategyChoice};
-use crate::context::Context;
-use crate::diagnosis::strategy::table::{self, explanation, last_resort, rebuild_hint};
+use super::start_first::ForceBootMethod;
+use crate::diagnosis::strategy::table::{last_resort, rebuild_hint};
 use crate::diagnosis::strategy::{
     Strategy, StrategyDetails, StrategyOption, evaluate_all, recommended,
 };
 use crate::error::{ErrorKind, Failure};
 use crate::live::journal::recovery::RecoveryInProgress;
-use crate::operations::recovery::start_first::ForceBootMethod;
 use crate::text::{Text, mqctl};
-use crate::ui::output;
-use crate::ui::prompt::{self, Interactivity};
-use crate::ui::screen::Stream;
 
-pub(super) struct SelectedStrategy {
-    pub(super) strategy: Strategy,
-    pub(super) details: StrategyDetails,
-    pub(super) force_boot_method: ForceBootMethod,
+pub(crate) struct SelectedStrategy {
+    pub(crate) strategy: Strategy,
+    pub(crate) details: StrategyDetails,
+    pub(crate) force_boot_method: ForceBootMethod,
     /// The strategy is abandoned instead of carried out.
-    pub(super) abandons: bool,
+    pub(crate) abandons: bool,
 }
 
 impl SelectedStrategy {
-    pub(super) fn new(strategy: Strategy, details: StrategyDetails) -> Self {
+    pub(crate) fn new(strategy: Strategy, details: StrategyDetails) -> Self {
         Self { strategy, details, force_boot_method: ForceBootMethod::Live, abandons: false }
     }
 }
@@ -37,50 +32,9 @@ impl From<RecoveryInProgress> for SelectedStrategy {
     }
 }
 
-/// Returns `None` if the user quits.
-pub(super) fn select(
-    args: &RecoverArgs,
-    context: &Context,
-    outage: &Outage,
-    options: &[StrategyOption],
-) -> Result<Option<SelectedStrategy>> {
-    if let Some(strategy) = args.strategy.and_then(StrategyChoice::strategy) {
-        let pod = args.broker.as_deref().map(|broker| outage.release.names.pod_named(broker));
-        return select_requested(outage, strategy, pod, ForceBootMethod::Live).map(Some);
-    }
-
-    // An interrupted recovery continues, unless a strategy did not help and this one is refused.
-    if let Some(interrupted) = resumable(outage) {
-        let evidence = &outage.readings.evidence;
-        let has_not_helped = outage.tried().is_some_and(|tried| {
-            tried.refusal(evidence, &outage.state.restarting_pods()).is_some()
-        });
-        let is_refused = options
-            .iter()
-            .any(|option| option.strategy == interrupted.strategy && option.details.is_err());
-        if !(has_not_helped && is_refused) {
-            return Ok(Some(interrupted));
-        }
-    }
-
-    if args.strategy == Some(StrategyChoice::Auto) || context.globals.dry_run {
-        let best = require_recommended(outage, options)?;
-        return select_if_allowed(outage, best).map(Some);
-    }
-    if context.interactivity == Interactivity::Interactive {
-        return ask(context, outage, options);
-    }
-
-    // The evidence may have been saved, so this is not `before_changes`.
-    let message =
-        "no strategy given, and mqctl runs non-interactively; no broker was started or stopped";
-    let auto = mqctl!["recover", outage.release.profile.name, "--strategy", "auto", "--yes"];
-    Err(Failure::new(ErrorKind::Usage, message).hint(auto).into())
-}
-
 /// Selects the strategy and the first broker that the user requests. They replace a recovery in
 /// progress if the evidence allows it. Otherwise that recovery continues.
-pub(super) fn select_requested(
+pub(crate) fn select_requested(
     outage: &Outage,
     strategy: Strategy,
     requested_pod: Option<&str>,
@@ -115,7 +69,7 @@ pub(super) fn select_requested(
 }
 
 /// Returns the recovery in progress. A necessary repair replaces every other strategy.
-fn resumable(outage: &Outage) -> Option<SelectedStrategy> {
+pub(crate) fn resumable(outage: &Outage) -> Option<SelectedStrategy> {
     let note = outage.recovery_in_progress()?;
     let needs_repair = outage.readings.evidence.damaged().next().is_some();
     if needs_repair && note.strategy != Strategy::Repair {
@@ -124,43 +78,11 @@ fn resumable(outage: &Outage) -> Option<SelectedStrategy> {
     Some(note.into())
 }
 
-/// Lets the user choose one of the allowed strategies.
-fn ask(
-    context: &Context,
-    outage: &Outage,
-    options: &[StrategyOption],
-) -> Result<Option<SelectedStrategy>> {
-    let best = require_recommended(outage, options)?;
-    let allowed: Vec<&StrategyOption> =
-        options.iter().filter(|option| option.details.is_ok()).collect();
-    let mut items: Vec<String> = allowed.iter().map(|option| option.title()).collect();
-    items.extend(["explain", "show the commands", "quit"].map(str::to_owned));
-
-    loop {
-        let choice = prompt::select("Choose a recovery", &items)?;
-        if let Some(option) = allowed.get(choice) {
-            return select_if_allowed(outage, option).map(Some);
-        }
-
-        // The items after the strategies.
-        match choice - allowed.len() {
-            0 => {
-                output::print_status_always(table::page(options, false));
-                output::print_prose(explanation(&outage.readings.evidence), Stream::Stderr);
-            }
-            1 => {
-                let selected = select_if_allowed(outage, best)?;
-                let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
-                let plan = outage.plan(&selected, "recover", &[], timeout)?;
-                output::print_status_verbatim(&plan.commands_in_text());
-            }
-            _ => return Ok(None),
-        }
-    }
-}
-
 /// If the strategy is refused, the error says why, and what can be done instead.
-fn select_if_allowed(outage: &Outage, option: &StrategyOption) -> Result<SelectedStrategy> {
+pub(crate) fn select_if_allowed(
+    outage: &Outage,
+    option: &StrategyOption,
+) -> Result<SelectedStrategy> {
     let why = match &option.details {
         Ok(details) => return Ok(SelectedStrategy::new(option.strategy, details.clone())),
         Err(why) => why,
@@ -177,7 +99,7 @@ fn select_if_allowed(outage: &Outage, option: &StrategyOption) -> Result<Selecte
     Err(failure.into())
 }
 
-fn require_recommended<'a>(
+pub(crate) fn require_recommended<'a>(
     outage: &Outage,
     options: &'a [StrategyOption],
 ) -> Result<&'a StrategyOption, Failure> {

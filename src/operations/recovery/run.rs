@@ -1,0 +1,134 @@
+//! Carries out a recovery strategy, or abandons an interrupted one.
+
+use anyhow::Result;
+
+use super::outage::Outage;
+use super::selection::SelectedStrategy;
+use super::start_first::ForceBootMethod;
+use super::{profile_line, volume_reader};
+use crate::context::Context;
+use crate::diagnosis::strategy::Strategy;
+use crate::engine::{Impact, journal};
+use crate::error::exit_code::ExitCode;
+use crate::helm;
+use crate::live::journal::TimedOutStrategy;
+use crate::live::observe::permissions::RECOVER_PERMISSIONS;
+use crate::live::observe::require_permissions_for;
+use crate::live::state::Existence;
+use crate::live::{credentials, preview};
+use crate::operations::backup::offer;
+use crate::operations::definitions::export_first;
+use crate::operations::deploy::steps::replaced_secrets;
+use crate::operations::helm_release::pending;
+use crate::profile::Release;
+use crate::system::process::Program;
+use crate::system::secret::SecretStore;
+use crate::system::timestamp::Timestamp;
+use crate::text::{mqctl, text};
+use crate::ui::output;
+
+/// Plans the recovery and runs it. `command` is the name of the command that the user has typed.
+pub(crate) fn run_recovery(
+    context: &Context,
+    outage: &mut Outage,
+    selected: &SelectedStrategy,
+    command: &'static str,
+) -> Result<ExitCode> {
+    let mut local = credentials::local(context, &outage.release.profile)?;
+    credentials::postpone_password_rotation(&mut local, &mut outage.state);
+    let mut secrets =
+        credentials::check_against_cluster(local, &outage.release.profile, &mut outage.state)?
+            .secrets;
+
+    // The Helm release matters only if the recovery uses the chart's value for a force boot.
+    let uses_chart_value = selected.force_boot_method == ForceBootMethod::Chart
+        || outage.recovery_in_progress().is_some_and(|note| note.by_chart);
+    let mut outgoing = Vec::new();
+    if uses_chart_value {
+        outage.keep_running_version();
+        fetch_helm_release(context, outage)?;
+        outgoing = fetch_outgoing_secrets(context, outage, &secrets)?;
+    }
+
+    let timeout = context.timeout_or(outage.release.profile.timeouts.boot);
+    let mut plan = outage.plan(selected, command, &outgoing, timeout)?;
+    if selected.strategy != Strategy::Replace {
+        profile_line::add_to(&mut plan, context, &outage.release.profile)?;
+    }
+    plan.steps.splice(0..0, volume_reader::delete_leftovers(&plan.target, &outage.state));
+    require_permissions_for(plan.ops(), &outage.state, &outage.release.target)?;
+    if plan.impact() == Impact::Destructive {
+        let serving = outage.readings.evidence.nodes.iter().filter(|node| node.runs);
+        let pods: Vec<&str> = serving.map(|node| node.pod.as_str()).collect();
+        export_first::if_possible(context, &mut plan, &pods)?;
+        plan.warnings.extend(offer::restore_instead(&outage.release, &outage.state));
+    }
+
+    // One confirmation also covers the replacement of saved readings from an earlier outage.
+    let save = outage.plan_to_save_readings();
+    if save.impact() > Impact::Additive {
+        plan.steps.splice(0..0, save.steps);
+    }
+
+    let outcome = context.run_plan(&plan, &mut secrets)?;
+    remember_outcome(context, outage, selected.strategy, outcome);
+
+    let is_finished = matches!(outcome, ExitCode::Success | ExitCode::PartialFailure);
+    if !is_finished && !context.globals.dry_run {
+        let recover = mqctl!["recover", outage.release.profile.name];
+        output::print_status(text!["to finish the recovery: ", recover]);
+    }
+    Ok(outcome)
+}
+
+/// Abandons an interrupted recovery.
+pub(crate) fn abandon(context: &Context, name: Option<&str>) -> Result<ExitCode> {
+    let mut outage = Outage::read(context, name, true, &RECOVER_PERMISSIONS)?;
+    let Some(interrupted) = outage.recovery_in_progress() else { return Ok(ExitCode::Success) };
+
+    outage.read_volumes(context, true)?;
+    let selected = SelectedStrategy { abandons: true, ..interrupted.into() };
+    run_recovery(context, &mut outage, &selected, "abandon")
+}
+
+/// Adds the Helm release to the state, and fails if Helm is changing it.
+fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
+    context.tools.require_installed(&Program::Helm)?;
+    let reply = context.tools.run(&helm::list(&outage.release.target), &SecretStore::default())?;
+    outage.state.release = Existence::read(helm::read_list(&reply)?);
+
+    pending::require_no_running_helm(&outage.release, &outage.state, context.now())?;
+    Ok(())
+}
+
+/// Returns the Secrets that the next Helm revision would delete although pods refer to them.
+fn fetch_outgoing_secrets(
+    context: &Context,
+    outage: &Outage,
+    secrets: &SecretStore,
+) -> Result<Vec<String>> {
+    let Release { profile, target, .. } = &outage.release;
+    let Some(values) = profile.force_boot_values(outage.state.pods.len(), false) else {
+        return Ok(Vec::new());
+    };
+
+    let chart = profile.chart_source(&context.cache()?);
+    let render = helm::dry_run(target, &chart, profile.values_for_stdin(&values));
+    let (changes, ..) =
+        preview::compare(&context.tools, target, (render, false), Vec::new(), secrets)?;
+    Ok(replaced_secrets::deleted_while_in_use(&changes.objects, &outage.state))
+}
+
+/// Saves a strategy that timed out for the next run. If this one helped, removes an earlier note.
+fn remember_outcome(context: &Context, outage: &Outage, strategy: Strategy, outcome: ExitCode) {
+    let timed_out = match outcome {
+        ExitCode::TimedOut => {
+            Some(TimedOutStrategy { strategy, at: Timestamp(context.now().as_second()) })
+        }
+        ExitCode::Success if outage.tried().is_some() && !context.globals.dry_run => None,
+        _ => return,
+    };
+
+    // An error here must not hide the outcome of the recovery.
+    journal::edit(context, &outage.state, |journal| journal.timed_out_strategy = timed_out).ok();
+}
