@@ -1,4 +1,14 @@
 //! What is wrong with a release, and why: the evidence, the rules that judge it, and their findings.
+//!
+//! Problems are found in three ways:
+//!
+//! - `health` judges whether clients are served, from the objects and one answer of each broker.
+//!   `status`, `list`, backups and the check after a change use these findings.
+//! - For `doctor`, `collect` also reads logs, events and `evidence` into a `snapshot`. The `rules`
+//!   look for the causes in it, with the `catalog` of known messages, and `causes` groups them.
+//! - `lint` predicts problems from manifests, and `drift` compares the release with its profile.
+//!
+//! After an outage, `strategy` decides from the `evidence` which recoveries are possible.
 
 mod boot_failure;
 pub mod catalog;
