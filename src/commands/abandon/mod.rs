@@ -3,7 +3,6 @@
 use anyhow::Result;
 use clap::Args;
 
-use crate::commands::recover;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::engine::Plan;
@@ -11,12 +10,10 @@ use crate::error::exit_code::ExitCode;
 use crate::helm::HelmRelease;
 use crate::live::journal::Problem;
 use crate::live::observe::permissions::{ABANDON_PERMISSIONS, LEASE_PERMISSIONS, STOP_PERMISSIONS};
-use crate::live::observe::{
-    StateQuery, require_permissions_for, require_permissions_in, require_readable_journal,
-};
+use crate::live::observe::{StateQuery, require_permissions_for, require_permissions_in, require_readable_journal};
 use crate::live::state::helm_records;
 use crate::live::{self, Live, discovery};
-use crate::operations::{backup, credentials, restore};
+use crate::operations::{backup, credentials, restore, recovery};
 use crate::profile::Release;
 use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::secret::SecretStore;
@@ -81,7 +78,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
     }
 
     let plan = match live.operation() {
-        Some(OperationKind::Recover) => return recover::abandon(context, name),
+        Some(OperationKind::Recover) => return recovery::run::abandon(context, name),
         Some(OperationKind::RotatePassword | OperationKind::RotateCookie) => {
             return credentials::rotate::abandon::run(context, name, &live);
         }

@@ -33,7 +33,7 @@ pub(super) fn add_to(plan: &mut Plan, context: &Context, profile: &Profile) -> R
     match edited.filter(|_| atomic_file::require_writable(&profile.path).is_ok()) {
         Some((_, text)) => {
             // It comes first, because no later run would be left to do it after an interruption.
-            plan.steps.insert(0, write_profile(profile, line, text));
+            plan.begin_with([write_profile(profile, line, text)]);
             plan.next_steps.push(
                 format!("the StatefulSet is Parallel now; commit the change of {path}").into(),
             );
