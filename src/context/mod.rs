@@ -16,9 +16,8 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubeconfig::{self, Kubeconfig};
 use crate::kube::target::{Origin, Target};
 use crate::profile::known_cluster::KnownCluster;
-use crate::system::clock;
 use crate::system::process::{CommandRunner, Program};
-use crate::system::{input_file, machine};
+use crate::system::{clock, input_file, machine};
 use crate::ui::prompt::{self, Interactivity};
 use crate::ui::screen::Stream;
 use crate::ui::{output, spinner};
@@ -173,12 +172,7 @@ impl Context {
     /// Returns an error after Ctrl-C or SIGTERM. mqctl calls this between two steps, and between
     /// two checks while it waits.
     pub(crate) fn stop_if_interrupted(&self) -> Result<()> {
-        if self.interrupted() {
-            return Err(Failure::new(ErrorKind::Interrupted, "interrupted")
-                .hint("run the same command again to continue")
-                .into());
-        }
-        Ok(())
+        self.tools.stop_if_interrupted()
     }
 
     /// Returns whether a plan may contain an unusual change, such as recreating the StatefulSet.

@@ -122,7 +122,7 @@ impl fmt::Display for DefinitionsFile {
     }
 }
 
-/// Provides the definitions for `rabbitmq::import`.
+/// Provides the definitions for `rabbitmq::definitions::import`.
 impl StdinSource for DefinitionsFile {
     fn read(&self) -> anyhow::Result<Zeroizing<String>> {
         Ok(Zeroizing::new(serde_json::to_string(&self.read()?.document)?))

@@ -10,10 +10,8 @@ use crate::live::credentials::users::fetch_passwords;
 use crate::live::state::ClusterState;
 use crate::operations::credentials::bindings::Bindings;
 use crate::profile::Release;
-use crate::rabbitmq::broker;
-use crate::rabbitmq::users::{self, UserReport};
+use crate::rabbitmq::users::{self};
 use crate::system::process::CommandRunner;
-use crate::system::secret::SecretStore;
 
 /// Returns the users whose password is refused, each with the Secret that has it.
 pub(super) fn find_refused(
@@ -42,9 +40,8 @@ pub(super) fn find_refused(
         }
     }
 
-    let query = users::query(pod, &profile.users, &Arc::new(passwords));
-    let reply = tools.run(&query, &SecretStore::default())?;
-    let report: UserReport = broker::read(&reply).map_err(anyhow::Error::msg)?;
+    let query = users::query(&profile.users, &Arc::new(passwords));
+    let report = query.ask(tools, &release.target, pod)?.map_err(anyhow::Error::msg)?;
 
     secrets.retain(|name, _| report.existing.iter().any(|user| user.name == *name && !user.login));
     Ok(secrets)

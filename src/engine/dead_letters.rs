@@ -6,9 +6,7 @@ use anyhow::Result;
 use super::Plan;
 use crate::context::Context;
 use crate::live::state::PodState;
-use crate::rabbitmq::broker;
-use crate::rabbitmq::dead_letters::{self, QueuesAtRisk};
-use crate::system::secret::SecretStore;
+use crate::rabbitmq::dead_letters::{self};
 use crate::text::printable::one_line;
 
 /// Adds the warning if one of the plan's operations stops a running broker.
@@ -22,11 +20,8 @@ pub(crate) fn add_warning(context: &Context, plan: &mut Plan) -> Result<()> {
 
     let ready = plan.running_pods.iter().find(|(_, state)| *state == PodState::Ready);
     let Some((pod, _)) = ready.or(plan.running_pods.first()) else { return Ok(()) };
-    let reply =
-        context.tools.run(&dead_letters::query(&plan.target, pod), &SecretStore::default())?;
-    context.stop_if_interrupted()?;
 
-    let warning = match broker::read::<QueuesAtRisk>(&reply) {
+    let warning = match dead_letters::at_risk().ask(&context.tools, &plan.target, pod)? {
         Ok(at_risk) => at_risk.warning(),
         // A broker that isn't ready may still be booting, and then moves no messages.
         Err(_) if ready.is_none() => None,

@@ -6,11 +6,13 @@
 //! that runs in the container, and `mqctl_limits.erl` bounds the memory and the time of every call.
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Result;
 use include_dir::{Dir, File, include_dir};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use strum::{EnumIter, IntoStaticStr};
 use zeroize::Zeroizing;
@@ -19,7 +21,10 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::system::process::{CommandOutput, CommandSpec, Stdin, StdinPart, StdinSource, compress};
+use crate::system::process::{
+    CommandOutput, CommandRunner, CommandSpec, Stdin, StdinPart, StdinSource, compress,
+};
+use crate::system::secret::SecretStore;
 
 static MODULES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/src/rabbitmq/erlang");
 
@@ -215,30 +220,103 @@ impl Function {
     }
 
     /// `input` must be a JSON object. The call has a time limit of 25 seconds.
-    pub fn with(self, input: Value) -> Call {
-        Call { function: self, input, hidden: Vec::new(), limit: Duration::from_secs(25) }
+    pub(super) fn with<T>(self, input: Value) -> Call<T> {
+        Call {
+            function: self,
+            input,
+            hidden: Vec::new(),
+            limit: Duration::from_secs(25),
+            result: PhantomData,
+        }
     }
 
-    pub fn without_input(self) -> Call {
+    pub(super) fn without_input<T>(self) -> Call<T> {
         self.with(json!({}))
+    }
+
+    /// For the tests of the Erlang modules, which also send input that mqctl never would.
+    pub fn with_test_input(self, input: Value) -> Call<Value> {
+        self.with(input)
     }
 }
 
-/// A function with its input.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Call {
+/// What a broker answered, or one line that says why it didn't.
+pub type Answer<T> = Result<T, String>;
+
+/// A function with its input. `T` is its result; the default is for calls that only succeed or fail.
+#[derive(Debug)]
+pub struct Call<T = IgnoredAny> {
     function: Function,
     input: Value,
     /// Fields of the input that are read only when the command starts.
     hidden: Vec<(&'static str, StdinPart)>,
     limit: Duration,
+    result: PhantomData<fn() -> T>,
 }
 
-impl Call {
+impl<T: DeserializeOwned> Call<T> {
+    /// Runs the call in one pod, for a caller that handles a missing answer itself.
+    ///
+    /// # Errors
+    /// kubectl can't be started, or the user interrupted mqctl.
+    pub(crate) fn ask(
+        &self,
+        tools: &CommandRunner,
+        target: &Target,
+        pod: &str,
+    ) -> Result<Answer<T>> {
+        let reply = tools.run(&self.on(target, pod), &SecretStore::default())?;
+        tools.stop_if_interrupted()?;
+        Ok(read(&reply))
+    }
+
+    /// Like [`Self::ask`], but in several pods at once. Returns each pod with its answer, in order.
+    pub(crate) fn ask_each(
+        &self,
+        tools: &CommandRunner,
+        target: &Target,
+        pods: impl IntoIterator<Item = impl AsRef<str>>,
+        secrets: &SecretStore,
+    ) -> Result<Vec<(String, Answer<T>)>> {
+        let pods: Vec<String> = pods.into_iter().map(|pod| pod.as_ref().to_owned()).collect();
+        let commands: Vec<_> = pods.iter().map(|pod| self.on(target, pod)).collect();
+        let replies = tools.run_all(&commands, secrets);
+        tools.stop_if_interrupted()?;
+
+        pods.into_iter().zip(replies).map(|(pod, reply)| Ok((pod, read(&reply?)))).collect()
+    }
+
+    /// Runs a call that must succeed. An error message starts with `operation`.
+    pub(crate) fn require(
+        &self,
+        tools: &CommandRunner,
+        target: &Target,
+        pod: &str,
+        operation: &str,
+    ) -> Result<T> {
+        // A change that went through is reported even after an interruption.
+        let reply = tools.run(&self.on(target, pod), &SecretStore::default())?;
+        if !reply.success() {
+            tools.stop_if_interrupted()?;
+            return Err(failure(operation, &reply).into());
+        }
+        read(&reply).map_err(|reason| {
+            Failure::new(ErrorKind::Failed, format!("{operation}: {reason}")).into()
+        })
+    }
+
+    /// Parses the output of [`Self::on`], for a caller that runs the command itself.
+    #[expect(clippy::unused_self, reason = "the call determines the type of the result")]
+    pub(crate) fn read(&self, reply: &CommandOutput) -> Answer<T> {
+        read(reply)
+    }
+}
+
+impl<T> Call<T> {
     /// Adds a field that no plan and no trace shows, such as a password. `json` must yield a JSON
     /// value.
     #[must_use]
-    pub fn hiding(mut self, field: &'static str, json: StdinPart) -> Self {
+    pub(super) fn hiding(mut self, field: &'static str, json: StdinPart) -> Self {
         self.hidden.push((field, json));
         self
     }
@@ -251,7 +329,7 @@ impl Call {
         self
     }
 
-    /// The command fails if the function does. [`read`] parses its output.
+    /// The command fails if the function does.
     pub fn on(&self, target: &Target, pod: &str) -> CommandSpec {
         // The script ignores its argument, which tells the reader of a plan what the command does.
         let shell = ["sh", "-s", self.function.name()];
@@ -353,7 +431,7 @@ impl Interpreter {
 }
 
 impl StdinSource for Interpreter {
-    fn read(&self) -> anyhow::Result<Zeroizing<String>> {
+    fn read(&self) -> Result<Zeroizing<String>> {
         Ok(self.expression().into())
     }
 }
@@ -373,15 +451,12 @@ fn within_single_quotes(text: &str) -> String {
 }
 
 /// The JSON that a function has returned, as text.
-pub(crate) fn answer(reply: &CommandOutput) -> Option<&str> {
+pub(super) fn answer(reply: &CommandOutput) -> Option<&str> {
     reply.stdout.lines().find_map(|line| line.strip_prefix("mqctl "))
 }
 
 /// Parses the result of a function.
-///
-/// # Errors
-/// One line that says why there is no result.
-pub fn read<T: DeserializeOwned>(reply: &CommandOutput) -> Result<T, String> {
+pub(super) fn read<T: DeserializeOwned>(reply: &CommandOutput) -> Answer<T> {
     if let Some(json) = answer(reply) {
         return serde_json::from_str(json)
             .map_err(|error| format!("the broker's answer is not JSON: {error}"));
@@ -453,11 +528,11 @@ mod tests {
     #[test]
     fn hidden_fields_complete_the_input() {
         let password = || StdinPart::JsonSecret(SecretKind::Password);
-        let call =
+        let call: Call =
             Function::ChangePassword.with(json!({"username": "a"})).hiding("password", password());
         assert_eq!(call.json().to_string(), r#"{"username":"a","password":(password)}"#);
 
-        let call = Function::ChangePassword
+        let call: Call = Function::ChangePassword
             .without_input()
             .hiding("one", password())
             .hiding("two", password());

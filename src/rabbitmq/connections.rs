@@ -2,10 +2,10 @@
 //! release's name.
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use super::broker::{self, Function};
-use crate::kube::target::Target;
-use crate::system::process::{CommandOutput, CommandSpec};
+use super::broker::{Call, Function};
+use super::traffic::ClientId;
 
 /// Selects connections. `None` selects every user, or every virtual host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -24,13 +24,19 @@ struct Connection {
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct Connections(Option<Vec<Connection>>);
 
-impl Connections {
-    pub(crate) fn command(target: &Target, pod: &str) -> CommandSpec {
-        Function::ListClients.without_input().on(target, pod)
-    }
+/// Asks one broker for the connections of its whole cluster.
+pub(crate) fn list() -> Call<Connections> {
+    Function::ListClients.without_input()
+}
 
-    pub(crate) fn parse(reply: &CommandOutput) -> Self {
-        broker::read(reply).unwrap_or_default()
+/// Closes the connections of these clients to one broker. The clients see the reason.
+pub(crate) fn close(clients: &[&ClientId], reason: &str) -> Call {
+    Function::CloseConnections.with(json!({"clients": clients, "reason": reason}))
+}
+
+impl Connections {
+    pub(crate) fn count(&self) -> Option<usize> {
+        self.0.as_ref().map(Vec::len)
     }
 
     /// Returns why these clients count as connected, or `None` if certainly none of them is.

@@ -5,11 +5,9 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::broker::Function;
+use super::broker::{Call, Function};
 use super::pod_of;
 use super::queues::{QueueName, QueueType};
-use crate::kube::target::Target;
-use crate::system::process::CommandSpec;
 
 /// The virtual hosts and durable queues of a cluster, as one of its brokers reports them.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -77,14 +75,14 @@ pub(crate) struct Expired {
 #[serde(from = "Columns")]
 pub(crate) struct ByQueue(pub(crate) BTreeMap<QueueName, u64>);
 
-/// Asks for the [`Contents`].
-pub(crate) fn query(target: &Target, pod: &str) -> CommandSpec {
-    Function::ReadContents.without_input().on(target, pod)
+/// Asks one broker about its whole cluster.
+pub(crate) fn query() -> Call<Contents> {
+    Function::ReadContents.without_input()
 }
 
-/// Asks for the [`BrokerActivity`] of every running broker.
-pub(crate) fn sample_activity(target: &Target, pod: &str) -> CommandSpec {
-    Function::SampleActivity.without_input().within(Duration::from_secs(8)).on(target, pod)
+/// Asks one broker for the activity of every running broker.
+pub(crate) fn sample_activity() -> Call<Vec<BrokerActivity>> {
+    Function::SampleActivity.without_input().within(Duration::from_secs(8))
 }
 
 impl QueueTraits {

@@ -5,18 +5,15 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::broker::Function;
+use super::broker::{Call, Function};
 use super::queues::QueueName;
 use crate::error::code::ErrorCode;
-use crate::kube::target::Target;
-use crate::system::process::CommandSpec;
 use crate::system::units::{count, format_number};
 use crate::text::{Text, mqctl, text};
 
 /// A warning names this many queues, and counts the others.
 const MOST_NAMED: usize = 10;
 
-/// The answer to [`query`].
 #[derive(Debug, Deserialize)]
 pub(crate) struct QueuesAtRisk {
     total: usize,
@@ -43,10 +40,9 @@ pub struct AtMostOnce {
     pub policy_definition: Map<String, Value>,
 }
 
-/// Asks the broker in this pod about the queues of its whole cluster.
-pub(crate) fn query(target: &Target, pod: &str) -> CommandSpec {
-    let call = Function::ListDeadLetterRisks.with(json!({"limit": MOST_NAMED}));
-    call.within(Duration::from_secs(15)).on(target, pod)
+/// Asks one broker about the queues of its whole cluster.
+pub(crate) fn at_risk() -> Call<QueuesAtRisk> {
+    Function::ListDeadLetterRisks.with(json!({"limit": MOST_NAMED})).within(Duration::from_secs(15))
 }
 
 impl QueuesAtRisk {

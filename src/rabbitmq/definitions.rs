@@ -9,9 +9,7 @@ use serde_json::{Map, Value, json};
 use super::broker::{self, Call, Function};
 use super::connections::ClientFilter;
 use crate::error::Failure;
-use crate::kube::op::Op;
-use crate::kube::target::Target;
-use crate::system::process::{CommandOutput, CommandSpec, StdinPart, StdinSource};
+use crate::system::process::{CommandOutput, StdinPart, StdinSource};
 use crate::text::Command;
 
 /// Importing ten thousand quorum queues takes 261 seconds.
@@ -47,23 +45,27 @@ impl Identity {
 
 /// Exports the definitions of the broker's cluster: users with password hashes, queues and
 /// policies, but no messages.
-pub fn export(target: &Target, pod: &str) -> CommandSpec {
-    Function::ExportDefinitions.without_input().within(Duration::from_secs(60)).on(target, pod)
+pub fn export() -> Call<Value> {
+    Function::ExportDefinitions.without_input().within(Duration::from_secs(60))
 }
 
-/// The error for a failed export.
-pub(crate) fn export_failure(reply: &CommandOutput) -> Failure {
+/// Returns the answer to an [`export`] as unparsed JSON, because it can be many megabytes long.
+pub(crate) fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
+    if reply.success() {
+        return Ok(broker::answer(reply).unwrap_or_default());
+    }
+
     let failure = broker::failure("export the definitions", reply);
     if broker::refusal(reply).is_some_and(|reason| reason.contains("fails at a parameter")) {
         let list = Command::new(["rabbitmqctl", "list_parameters"]);
-        return failure.hint(list.comment("in a pod; then clear_parameter"));
+        return Err(failure.hint(list.comment("in a pod; then clear_parameter")));
     }
-    failure
+    Err(failure)
 }
 
 /// The source provides the definitions as JSON. A failure contains RabbitMQ's own reason.
-pub fn import(target: &Target, pod: &str, definitions: impl StdinSource + 'static) -> Op {
-    with_definitions(Function::ImportDefinitions, definitions).op(target, pod)
+pub fn import(definitions: impl StdinSource + 'static) -> Call {
+    with_definitions(Function::ImportDefinitions, definitions)
 }
 
 /// The entry at which an import fails.
@@ -76,16 +78,12 @@ pub(crate) struct RefusedEntry {
     pub(crate) reason: String,
 }
 
-/// Repeats a refused import in parts. The answer is an `Option<RefusedEntry>`.
-pub(crate) fn find_refused(
-    target: &Target,
-    pod: &str,
-    definitions: impl StdinSource + 'static,
-) -> CommandSpec {
-    with_definitions(Function::FindRefusedDefinition, definitions).on(target, pod)
+/// Repeats a refused import in parts.
+pub(crate) fn find_refused(definitions: impl StdinSource + 'static) -> Call<Option<RefusedEntry>> {
+    with_definitions(Function::FindRefusedDefinition, definitions)
 }
 
-fn with_definitions(function: Function, definitions: impl StdinSource + 'static) -> Call {
+fn with_definitions<T>(function: Function, definitions: impl StdinSource + 'static) -> Call<T> {
     let source = StdinPart::Source(Arc::new(definitions));
     function.without_input().within(LIMIT).hiding("definitions", source)
 }
@@ -93,7 +91,7 @@ fn with_definitions(function: Function, definitions: impl StdinSource + 'static)
 /// Deletes the entries, last one first. Fails at a queue with messages or consumers and at an entry
 /// with connected clients, unless it is in `in_use`. Also fails at a virtual host that still has
 /// queues.
-pub(crate) fn delete(target: &Target, pod: &str, entries: &[Identity], in_use: &[&Identity]) -> Op {
+pub(crate) fn delete(entries: &[Identity], in_use: &[&Identity]) -> Call {
     let mut input = Vec::new();
     for entry in entries {
         let mut fields = json!(entry);
@@ -104,9 +102,5 @@ pub(crate) fn delete(target: &Target, pod: &str, entries: &[Identity], in_use: &
 
     // The arguments of a binding can contain secrets.
     let input = StdinPart::hidden("definitions", Value::Array(input).to_string());
-    Function::DeleteDefinitions
-        .without_input()
-        .within(LIMIT)
-        .hiding("entries", input)
-        .op(target, pod)
+    Function::DeleteDefinitions.without_input().within(LIMIT).hiding("entries", input)
 }

@@ -45,7 +45,7 @@ pub struct ClusterInventory {
 /// Asks one broker for the inventory of its cluster.
 pub fn query(target: &Target, pod: &str) -> CommandSpec {
     Function::ReadInventory
-        .with(json!({"user": USER, "prefix": PREFIX}))
+        .with::<ClusterInventory>(json!({"user": USER, "prefix": PREFIX}))
         .within(COUNT_LIMIT)
         .on(target, pod)
 }

@@ -5,9 +5,8 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::BrokerStatus;
-use super::broker::{self, Call, Function};
-use crate::kube::target::Target;
-use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
+use super::broker::{Call, Function};
+use crate::system::process::StdinPart;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 
 const INTERNAL: &str = "rabbit_auth_backend_internal";
@@ -29,32 +28,49 @@ pub fn not_tested(backends: &str) -> String {
     format!("no login was tested: the brokers use other authentication backends ({backends})")
 }
 
-/// Reads the Erlang cookie and the password from one broker. The output may only be passed to
-/// `from_broker_output`.
-pub fn read_secrets(target: &Target, pod: &str) -> CommandSpec {
-    Function::DiscloseCredentials.without_input().on(target, pod)
+/// The secrets that a broker runs with, in Base64.
+#[derive(Deserialize)]
+pub(crate) struct DisclosedSecrets {
+    cookie: Option<String>,
+    password: Option<String>,
 }
 
-/// Gives the user the next password of a rotation.
-pub fn change_password(username: &str) -> Call {
-    let call = Function::ChangePassword.with(json!({"username": username}));
-    call.hiding("password", StdinPart::JsonSecret(SecretKind::NextPassword))
-}
-
-/// Returns the secrets in the output of [`read_secrets`]. The output is never quoted.
-pub(crate) fn from_broker_output(reply: &CommandOutput) -> Option<SecretStore> {
-    #[derive(Deserialize)]
-    struct Base64 {
-        cookie: Option<String>,
-        password: Option<String>,
-    }
-
-    let Base64 { cookie, password } = broker::read(reply).ok()?;
-    let mut secrets = SecretStore::default();
-    for (kind, text) in [(SecretKind::ErlangCookie, cookie), (SecretKind::Password, password)] {
-        if let Some(secret) = text.and_then(|text| Secret::from_base64(&Zeroizing::new(text))) {
-            secrets.insert(kind, secret);
+impl DisclosedSecrets {
+    pub(crate) fn decode(self) -> SecretStore {
+        let mut secrets = SecretStore::default();
+        for (kind, text) in
+            [(SecretKind::ErlangCookie, self.cookie), (SecretKind::Password, self.password)]
+        {
+            if let Some(secret) = text.and_then(|text| Secret::from_base64(&Zeroizing::new(text))) {
+                secrets.insert(kind, secret);
+            }
         }
+        secrets
     }
-    Some(secrets)
+}
+
+/// Reads the Erlang cookie and the password from one broker. Never print the reason for a missing
+/// answer, because a parse error can quote them.
+pub(crate) fn disclose_secrets() -> Call<DisclosedSecrets> {
+    Function::DiscloseCredentials.without_input()
+}
+
+/// Gives the user the secret of this kind as its password.
+pub(crate) fn change_password(username: &str, password: SecretKind) -> Call {
+    let call = Function::ChangePassword.with(json!({"username": username}));
+    call.hiding("password", StdinPart::JsonSecret(password))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kube::kubectl::tests::reply;
+
+    #[test]
+    fn decodes_the_secrets_that_a_broker_discloses() {
+        let output = reply(0, r#"mqctl {"cookie":"Y29va2ll","password":null}"#, "");
+        let secrets = disclose_secrets().read(&output).unwrap().decode();
+        assert_eq!(secrets.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
+        assert!(secrets.get(SecretKind::Password).is_none());
+    }
 }

@@ -1,9 +1,68 @@
-//! The answers of `mqctl_messages`, `mqctl_origins` and `mqctl_move`.
+//! The calls that read, delete and move the messages of a queue.
+
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
+
+use super::broker::{Call, Function};
+use super::queues::QueueName;
+
+/// Finds the queues with these names in all virtual hosts.
+pub(crate) fn find_queues(names: &[&str]) -> Call<QueueSearch> {
+    Function::FindQueues.with(json!({"names": names}))
+}
+
+/// Reads the first `limit` messages, and leaves them in the queue. The sizes apply to each message.
+pub(crate) fn peek(
+    queue: &QueueName,
+    limit: u64,
+    body_bytes: u64,
+    header_bytes: u64,
+) -> Call<Vec<Message>> {
+    let input = json!({"queue": queue, "limit": limit, "bodyBytes": body_bytes, "headerBytes": header_bytes});
+    Function::PeekMessages.with(input).within(Duration::from_secs(120))
+}
+
+pub(crate) fn purge(queue: &QueueName) -> Call<PurgeResult> {
+    Function::PurgeQueue.with(json!({"queue": queue})).within(Duration::from_secs(300))
+}
+
+/// Asks where the first `limit` dead letters in the queue came from.
+pub(crate) fn origins(queue: &QueueName, limit: u64) -> Call<Origins> {
+    Function::ListOrigins.with(json!({"queue": queue, "limit": limit}))
+}
+
+/// Where messages are moved to.
+#[derive(Debug)]
+pub(crate) enum Destination {
+    Queue(String),
+    /// Each dead letter returns to its origin, which must be one of these queues.
+    Origins(Vec<String>),
+}
+
+/// Moves up to `limit` messages, and returns after a few seconds even if more are left.
+/// `memory_baseline` comes from the result of the previous call.
+pub(crate) fn move_some(
+    queue: &QueueName,
+    to: &Destination,
+    limit: u64,
+    memory_baseline: Option<u64>,
+) -> Call<MoveResult> {
+    let mut input = json!({"queue": queue, "to": null, "limit": limit});
+    match to {
+        Destination::Queue(name) => input["to"] = json!(name),
+        Destination::Origins(names) => input["origins"] = json!(names),
+    }
+    if let Some(bytes) = memory_baseline {
+        input["memoryBaseline"] = bytes.into();
+    }
+
+    // Longer than all the waits of one call together.
+    Function::MoveMessages.with(input).within(Duration::from_secs(180))
+}
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct QueueSearch {

@@ -1,5 +1,4 @@
-//! Builds the commands that ask brokers, and reads their answers and logs. Nothing here runs a
-//! command.
+//! The calls to a broker, by subject, with the types of their answers, and the parsers for its log.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +11,11 @@ use crate::system::secret::{SecretKind, SecretStore};
 use broker::{Call, Function};
 use settings::BrokerSettings;
 
-pub use definitions::import;
 pub use log::boot_phase::{BootPhase, phase, phase_at};
-pub use login::{change_password, not_tested, read_secrets};
+pub use login::not_tested;
 
 pub mod alarm;
+pub(crate) mod backup;
 pub mod broker;
 pub(crate) mod connections;
 pub(crate) mod contents;
@@ -26,6 +25,7 @@ pub mod inventory;
 pub mod log;
 pub(crate) mod login;
 pub(crate) mod membership;
+pub(crate) mod message_counts;
 pub(crate) mod messages;
 pub(crate) mod open_users;
 pub mod queue_repair;
@@ -85,7 +85,7 @@ impl StatusQuery {
     }
 
     /// The call also tests the password if `secrets` has it.
-    pub fn call(&self, username: &str, secrets: &SecretStore) -> Call {
+    pub fn call(&self, username: &str, secrets: &SecretStore) -> Call<BrokerStatus> {
         let mut input = json!({"username": username, "details": self.details});
         if self.details.contains(&Detail::Largest) {
             input["largest"] = queue_report::LARGEST.into();
@@ -106,7 +106,7 @@ impl StatusQuery {
         call
     }
 
-    /// One command for each pod. [`read`] parses their output.
+    /// One command for each pod, to run along with other commands. [`read`] parses their output.
     pub fn commands<'a>(
         &self,
         target: &Target,

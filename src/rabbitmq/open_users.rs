@@ -3,17 +3,10 @@
 
 use serde_json::json;
 
-use super::broker::{self, Function};
+use super::broker::{Call, Function};
 use super::well_known_passwords::DEFAULTS;
-use crate::kube::target::Target;
-use crate::system::process::{CommandOutput, CommandSpec};
 
-/// Asks one broker about all users of its cluster.
-pub(crate) fn query(target: &Target, pod: &str) -> CommandSpec {
-    Function::ListOpenUsers.with(json!({"guesses": DEFAULTS[..]})).on(target, pod)
-}
-
-/// Returns the names of these users, or `None` if the broker did not answer.
-pub(crate) fn read(reply: &CommandOutput) -> Option<Vec<String>> {
-    broker::read(reply).ok()
+/// Asks one broker for the names of these users in its cluster.
+pub(crate) fn list() -> Call<Vec<String>> {
+    Function::ListOpenUsers.with(json!({"guesses": DEFAULTS[..]}))
 }

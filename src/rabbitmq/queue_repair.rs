@@ -1,14 +1,9 @@
-//! Builds the commands that repair queues, and reads which repairs have failed.
-
-use std::time::Duration;
+//! The calls that repair queues.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::broker::{self, Function};
-use crate::kube::op::Op;
-use crate::kube::target::Target;
-use crate::system::process::CommandOutput;
+use super::broker::{Call, Function};
 
 /// A repair on one broker. The variants are in the order in which a plan needs them. Only those
 /// that empty something, and those of damaged files, lose messages.
@@ -49,19 +44,19 @@ impl Repair {
         matches!(self, Self::Empty | Self::EmptyVhosts)
     }
 
-    /// Returns the command that runs in `pod`. `names` contains virtual hosts, or pairs of virtual
-    /// host and queue.
-    pub fn command(
-        self,
-        target: &Target,
-        pod: &str,
-        broker: &str,
-        names: &[Value],
-        limit: Duration,
-    ) -> Op {
-        let input = json!({"repair": self, "broker": broker, "names": names});
-        Function::RepairQueues.with(input).within(limit).op(target, pod)
+    /// Repairs these subjects on one broker. The result lists the failures.
+    pub fn call(self, broker: &str, subjects: &[RepairSubject]) -> Call<Vec<FailedRepair>> {
+        Function::RepairQueues.with(json!({"repair": self, "broker": broker, "names": subjects}))
     }
+}
+
+/// What a repair applies to.
+#[derive(Clone, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
+pub enum RepairSubject {
+    Vhost(String),
+    /// The virtual host and the name.
+    Queue(String, String),
 }
 
 /// A queue, virtual host or broker whose repair has failed.
@@ -69,12 +64,4 @@ impl Repair {
 pub struct FailedRepair {
     pub name: String,
     pub reason: String,
-}
-
-/// Returns the repairs that have failed.
-///
-/// # Errors
-/// The reason why the broker did not report them.
-pub fn read(reply: &CommandOutput) -> Result<Vec<FailedRepair>, String> {
-    broker::read(reply)
 }

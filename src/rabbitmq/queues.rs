@@ -262,12 +262,15 @@ impl ClusterQueues {
 
 /// Asks the broker in this pod for all queues of its cluster.
 pub fn list(target: &Target, pod: &str) -> CommandSpec {
-    Function::ListQueues.with(json!({"withCounts": false})).on(target, pod)
+    Function::ListQueues.with::<ClusterQueues>(json!({"withCounts": false})).on(target, pod)
 }
 
 /// Also asks each queue for its counts.
 pub fn list_with_counts(target: &Target, pod: &str) -> CommandSpec {
-    Function::ListQueues.with(json!({"withCounts": true})).within(COUNT_LIMIT).on(target, pod)
+    Function::ListQueues
+        .with::<ClusterQueues>(json!({"withCounts": true}))
+        .within(COUNT_LIMIT)
+        .on(target, pod)
 }
 
 /// Parses the answer to [`list`] or [`list_with_counts`].

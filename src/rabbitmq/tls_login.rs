@@ -4,9 +4,8 @@
 use serde::Deserialize;
 use serde_json::json;
 
-use super::broker::{self, Function};
-use crate::kube::target::Target;
-use crate::system::process::{CommandOutput, CommandSpec, StdinPart};
+use super::broker::{Call, Function};
+use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
 
 #[derive(Deserialize)]
@@ -19,11 +18,7 @@ pub(crate) enum TlsLogin {
     Failed(String),
 }
 
-pub(crate) fn command(target: &Target, pod: &str, username: &str) -> CommandSpec {
+pub(crate) fn log_in(username: &str) -> Call<TlsLogin> {
     let call = Function::LogInOverTls.with(json!({"username": username}));
-    call.hiding("password", StdinPart::JsonSecret(SecretKind::Password)).on(target, pod)
-}
-
-pub(crate) fn parse(reply: &CommandOutput) -> TlsLogin {
-    broker::read(reply).unwrap_or_else(TlsLogin::Failed)
+    call.hiding("password", StdinPart::JsonSecret(SecretKind::Password))
 }

@@ -12,13 +12,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::broker::{self, Call, Function};
+use super::broker::{Call, Function};
 use super::connections::Connections;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::kubectl;
-use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::system::process::{CommandOutput, CommandSpec, StdinPart, StdinSource};
+use crate::system::process::{StdinPart, StdinSource};
 use crate::system::secret::Secret;
 use crate::system::units::{is_dns_label, is_dns_name};
 use crate::text::{Text, printable, text};
@@ -205,43 +203,28 @@ impl StdinSource for Passwords {
     }
 }
 
-/// Asks the broker in this pod about these users, and changes nothing. The answer is a
-/// [`UserReport`].
-pub(crate) fn query(
-    pod: &str,
+/// Asks about these users, and changes nothing.
+pub(crate) fn query(users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Call<UserReport> {
+    with_users(Function::ReadUsers, users, passwords)
+}
+
+/// Creates or changes these users, and creates their virtual hosts. That worked unless the report
+/// has a problem.
+pub(crate) fn write(users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Call<UserReport> {
+    with_users(Function::WriteUsers, users, passwords).within(CHANGE_LIMIT)
+}
+
+fn with_users(
+    function: Function,
     users: &[ApplicationUser],
     passwords: &Arc<Passwords>,
-) -> CommandSpec {
-    with_users(Function::ReadUsers, users, passwords).on(&passwords.target, pod)
-}
-
-/// Creates or changes these users, and creates their virtual hosts. [`require_written`] tells
-/// whether that has worked.
-pub(crate) fn write(users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Op {
-    let target = &passwords.target;
-    with_users(Function::WriteUsers, users, passwords)
-        .within(CHANGE_LIMIT)
-        .op(target, &target.first_pod())
-}
-
-pub(crate) fn require_written(target: &Target, reply: &CommandOutput) -> Result<(), Failure> {
-    match broker::read::<UserReport>(reply).map(|report| report.problem) {
-        Ok(None) => Ok(()),
-        Ok(Some(problem)) => {
-            Err(Failure::new(ErrorKind::Mismatch, problem.message()).hint(problem.hint(target)))
-        }
-        Err(reason) => Err(Failure::new(kubectl::kind_of(&reply.stderr), reason)
-            .hint("run the same command again to continue")),
-    }
-}
-
-fn with_users(function: Function, users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Call {
+) -> Call<UserReport> {
     let call = function.with(json!({"users": users, "owner": owner_tag(&passwords.target)}));
     call.hiding("passwords", StdinPart::Source(passwords.clone()))
 }
 
 /// Deletes those of these users that still have the tag of the release.
-pub(crate) fn delete(target: &Target, names: &[&str]) -> Op {
+pub(crate) fn delete(target: &Target, names: &[&str]) -> Call {
     let call = Function::DeleteUsers.with(json!({"names": names, "owner": owner_tag(target)}));
-    call.within(CHANGE_LIMIT).op(target, &target.first_pod())
+    call.within(CHANGE_LIMIT)
 }

@@ -127,7 +127,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     }
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let plan = planner::undo(&live, &ask_brokers(context, &live), timeout)?;
+    let plan = planner::undo(&live, &ask_brokers(context, &live)?, timeout)?;
     if plan.steps.is_empty()
         && let Some(plan) = backup::verify::abandon(context, &release)?
     {
@@ -152,24 +152,14 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
 }
 
 /// A deploy with fewer brokers may have stopped one within its pod. Only the brokers can tell.
-fn ask_brokers(context: &Context, live: &Live) -> Vec<(String, BrokerStatus)> {
+fn ask_brokers(context: &Context, live: &Live) -> Result<Vec<(String, BrokerStatus)>> {
     if !live.operation().is_some_and(|kind| kind.deploys()) {
-        return Vec::new();
+        return Ok(Vec::new());
     }
 
     let no_secrets = SecretStore::default();
     let username = &live.release().profile.credentials.username;
-    let calls = rabbitmq::StatusQuery::default().commands(
-        live.target(),
-        live.running(),
-        username,
-        &no_secrets,
-    );
-
-    let replies = context.tools.run_all(&calls, &no_secrets);
-    let statuses = replies.into_iter().map(|reply| rabbitmq::read(&reply.ok()?).ok());
-    live.running()
-        .zip(statuses)
-        .filter_map(|(pod, status)| Some((pod.to_owned(), status?)))
-        .collect()
+    let status = rabbitmq::StatusQuery::default().call(username, &no_secrets);
+    let answers = status.ask_each(&context.tools, live.target(), live.running(), &no_secrets)?;
+    Ok(answers.into_iter().filter_map(|(pod, answer)| Some((pod, answer.ok()?))).collect())
 }

@@ -186,20 +186,21 @@ fn bring_back_stopped_brokers(live: &Live, statuses: &[(String, BrokerStatus)]) 
         } else {
             // With its old data, the broker would still believe that it's a member.
             let detail = "the cluster has forgotten it, so it joins as a new broker";
-            Step::changes(title, detail).run(membership::leave(target, pod, &peer.node, &[]))
+            Step::changes(title, detail).run(membership::leave(&peer.node, &[]).op(target, pod))
         };
 
         let pods = vec![pod.clone()];
         step = roll::delete_stuck_pods(live, step, &pods);
         if !is_member {
-            let join = membership::join(target, pod, &peer.node);
+            let join = membership::join(&peer.node).op(target, pod);
             step = step.wait(Condition::Booted(pods.clone())).repeat(join);
         }
         steps.push(step.wait(Condition::Ready(pods)).done(format!("{pod} is back")));
     }
 
     if !steps.is_empty() {
-        let place = membership::place_members(target, peer_pod, live.size(), Placement::AllQueues);
+        let place =
+            membership::place_members(live.size(), Placement::AllQueues).op(target, peer_pod);
         let detail = "quorum queues and streams get one on each broker";
         steps.push(Step::changes("add queue members", detail).repeat(place).done("members added"));
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{ArgGroup, Args};
-use serde_json::json;
 
 use crate::context::Context;
 use crate::engine::{Plan, Step};
@@ -16,7 +15,7 @@ use crate::live::observe::StateQuery;
 use crate::live::state::ClusterState;
 use crate::live::{Live, discovery};
 use crate::profile::Release;
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::connections;
 use crate::rabbitmq::traffic::{ClientId, Flow, Part, QueueSelection, Traffic, TrafficQuery};
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
@@ -149,9 +148,9 @@ fn plan(
     let mut step = Step::destroys("close connections", count(connections, "connection"))
         .effects(effects)
         .done("connections closed");
-    let input = json!({"clients": clients, "reason": "closed by `mqctl clients close`"});
+    let close = connections::close(clients, "closed by `mqctl clients close`");
     for pod in &applications.brokers {
-        step = step.run(Function::CloseConnections.with(input.clone()).op(&release.target, pod));
+        step = step.run(close.op(&release.target, pod));
     }
 
     let silent = applications.failed.iter().map(|failed| {

@@ -62,7 +62,9 @@ impl LiveSettings {
 
         let run = |call| context.tools.run(&call, &SecretStore::default());
         let sources = kubectl::items(&run(login::call(target, &live.pod, &names.secret))?);
-        let open_users = open_users::read(&run(open_users::query(target, &old.endpoint.pod))?)
+        let open_users = open_users::list()
+            .ask(&context.tools, target, &old.endpoint.pod)?
+            .ok()
             .with_context(|| format!("`{}` did not report its users", old.endpoint.pod))?;
 
         let mut settings = login::settings_in_files(&live.pod, &sources);

@@ -1,8 +1,6 @@
 //! Reads the queues whose messages a command reads or changes.
 
 use anyhow::Result;
-use serde::de::DeserializeOwned;
-use serde_json::json;
 
 use super::selection::select;
 use crate::context::Context;
@@ -11,12 +9,9 @@ use crate::live::observe::require_permissions;
 use crate::live::refusals::require_ready_pod;
 use crate::live::state::{ClusterState, PodState};
 use crate::profile::Release;
-use crate::rabbitmq::broker::{self, Function};
-use crate::rabbitmq::messages::{Depth, QueueFacts, QueueSearch};
+use crate::rabbitmq::messages::{self, Depth, QueueFacts, QueueSearch};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::QueueName;
-use crate::system::process::CommandSpec;
-use crate::system::secret::SecretStore;
 use crate::text::mqctl;
 
 /// A classic queue or a quorum queue that answers.
@@ -50,8 +45,12 @@ impl<'a> Candidates<'a> {
         let pod =
             require_ready_pod(&release.profile, state).or_else(|error| running.ok_or(error))?;
 
-        let call = Function::FindQueues.with(json!({"names": names}));
-        let search = ask(context, "find the queue", &call.on(&release.target, &pod.name))?;
+        let search = messages::find_queues(names).require(
+            &context.tools,
+            &release.target,
+            &pod.name,
+            "find the queue",
+        )?;
         Ok(Self { release, state, asked_pod: &pod.name, search })
     }
 
@@ -78,19 +77,4 @@ impl<'a> Candidates<'a> {
         let pod = pod.filter(|leader| self.state.pods.iter().any(|pod| pod.name == *leader));
         Ok(LiveQueue { name, facts, depth, pod: pod.unwrap_or_else(|| self.asked_pod.to_owned()) })
     }
-}
-
-/// Runs the call of a broker, and parses its result. An error begins with `operation`.
-pub(super) fn ask<T: DeserializeOwned>(
-    context: &Context,
-    operation: &str,
-    call: &CommandSpec,
-) -> Result<T> {
-    let reply = context.tools.run(call, &SecretStore::default())?;
-    if !reply.success() {
-        context.stop_if_interrupted()?;
-        return Err(broker::failure(operation, &reply).into());
-    }
-    broker::read(&reply)
-        .map_err(|reason| Failure::new(ErrorKind::Failed, format!("{operation}: {reason}")).into())
 }

@@ -1,12 +1,10 @@
 //! `mqctl queues purge NAME QUEUE`
 
-use std::time::Duration;
-
 use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::live_queue::{Candidates, LiveQueue, ask};
+use super::live_queue::{Candidates, LiveQueue};
 use super::selection::{QueueArgs, require_name};
 use crate::chart::ResourceNames;
 use crate::context::Context;
@@ -21,8 +19,8 @@ use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::IMPORT_PERMISSIONS;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
-use crate::rabbitmq::broker::Function;
-use crate::rabbitmq::messages::PurgeResult;
+use crate::rabbitmq::broker::Call;
+use crate::rabbitmq::messages::{self, PurgeResult};
 use crate::system::secret::SecretStore;
 use crate::system::units::count;
 use crate::ui::page::Page;
@@ -62,11 +60,10 @@ fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {
         effects.push(format!("keeps {}", count(depth.unacked, "unacknowledged message")));
     }
 
-    let call = Function::PurgeQueue.with(json!({"queue": name})).within(Duration::from_secs(300));
     let step = Step::destroys("purge the queue", "")
         .effects(effects)
         .loses([Loss::MessagesOf(name.clone())])
-        .action(Purge(call.op(&release.target, pod)))
+        .action(Purge { call: messages::purge(name), pod: pod.clone() })
         .done("queue purged");
     let steps = if depth.ready == 0 { Vec::new() } else { vec![step] };
 
@@ -78,15 +75,18 @@ fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {
 }
 
 #[derive(Debug)]
-struct Purge(Op);
+struct Purge {
+    call: Call<PurgeResult>,
+    pod: String,
+}
 
 impl Task for Purge {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.0.clone()]
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.call.op(target, &self.pod)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let result: PurgeResult = ask(run.context, "purge", self.0.command())?;
+        let result = self.call.require(&run.context.tools, &run.plan.target, &self.pod, "purge")?;
         run.report.set(result);
         Ok(())
     }

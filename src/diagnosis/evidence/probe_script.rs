@@ -9,10 +9,10 @@ use serde::Deserialize;
 use super::broker_reading::sections;
 use crate::chart::ResourceNames;
 use crate::live::state::{BrokerPod, PodState};
-use crate::rabbitmq::broker::{self, Call, Function, Interpreter};
+use crate::rabbitmq::broker::{self, Call, Interpreter};
 use crate::rabbitmq::queues::ClusterQueues;
 use crate::rabbitmq::traffic::{Part, QueueSelection, Sample, TrafficQuery};
-use crate::rabbitmq::{BrokerStatus, Detail, StatusQuery};
+use crate::rabbitmq::{BrokerStatus, Detail, StatusQuery, membership};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretStore;
 
@@ -150,9 +150,9 @@ fn variables(pod: &str, names: &ResourceNames, vm: &str, peers: &[String]) -> St
 }
 
 /// Defines the functions through which `probe.sh` calls the broker.
-fn with_calls(pod: &str, variables: String, status: Option<Call>) -> Vec<StdinPart> {
+fn with_calls(pod: &str, variables: String, status: Option<Call<BrokerStatus>>) -> Vec<StdinPart> {
     let mut script = vec![StdinPart::Text("ask_evidence() {\n".to_owned())];
-    script.extend(Function::ReadEvidence.without_input().shell_line(pod));
+    script.extend(membership::evidence().shell_line(pod));
     script.push(StdinPart::Text("}\nask_status() {\n".to_owned()));
     match status {
         Some(call) => {

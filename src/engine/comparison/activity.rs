@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use crate::context::Context;
 use crate::kube::target::Target;
-use crate::rabbitmq::broker;
 use crate::rabbitmq::contents::{self, BrokerActivity, Contents, QueueTraits};
 use crate::rabbitmq::queues::QueueName;
 use crate::system::secret::SecretStore;
@@ -55,9 +54,9 @@ impl Activity {
         while ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             // Any broker answers for all. One that does not answer goes to the back of the line.
             for _ in 0..pods.len() {
-                let call = contents::sample_activity(target, &pods[0]);
-                let reply = context.tools.run(&call, &SecretStore::default()).ok();
-                if let Some(Ok(samples)) = reply.as_ref().map(broker::read::<Vec<BrokerActivity>>) {
+                let call = contents::sample_activity();
+                let reply = context.tools.run(&call.on(target, &pods[0]), &SecretStore::default());
+                if let Ok(Ok(samples)) = reply.map(|reply| call.read(&reply)) {
                     self.add(&samples);
                     break;
                 }

@@ -9,7 +9,6 @@ use crate::kube::kubectl;
 use crate::kube::objects::pod::{Pod, Volume};
 use crate::kube::objects::{self, Kind};
 use crate::live::state::VolumeClaim;
-use crate::rabbitmq::broker;
 use crate::rabbitmq::contents::{self, Contents};
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
@@ -138,8 +137,9 @@ fn ask_brokers(context: &Context, plan: &Plan, pods: &[Pod]) -> Brokers {
             continue;
         }
 
-        let answer = run(context, &contents::query(&plan.target, name));
-        match answer.and_then(|reply| broker::read::<Contents>(&reply)) {
+        let call = contents::query();
+        let answer = run(context, &call.on(&plan.target, name));
+        match answer.and_then(|reply| call.read(&reply)) {
             Ok(contents) if 2 * contents.pods.len() > running.len() => {
                 return Brokers::Answered(contents);
             }

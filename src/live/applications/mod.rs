@@ -14,8 +14,8 @@ use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::profile::Release;
+use crate::rabbitmq::pod_of;
 use crate::rabbitmq::traffic::{ClientId, Part, Sample, Traffic, TrafficQuery};
-use crate::rabbitmq::{broker, pod_of};
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
 use crate::text::mqctl;
@@ -173,7 +173,8 @@ fn ask(
     query: &TrafficQuery<'_>,
     pods: &[String],
 ) -> Result<Answers> {
-    let calls: Vec<_> = pods.iter().map(|pod| query.call().on(&release.target, pod)).collect();
+    let call = query.call();
+    let calls: Vec<_> = pods.iter().map(|pod| call.on(&release.target, pod)).collect();
     let replies = context.tools.run_all(&calls, &SecretStore::default());
     context.stop_if_interrupted()?;
 
@@ -183,7 +184,7 @@ fn ask(
         if kubectl::kind_of(&reply.stderr) == ErrorKind::PermissionDenied {
             return Err(kubectl::from_output("kubectl exec", &reply).into());
         }
-        answers.insert(pod.clone(), broker::read(&reply));
+        answers.insert(pod.clone(), call.read(&reply));
     }
     Ok(answers)
 }

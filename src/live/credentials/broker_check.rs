@@ -7,7 +7,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
-use crate::rabbitmq::{self, BrokerStatus, StatusQuery, login};
+use crate::rabbitmq::{BrokerStatus, StatusQuery, login};
 use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::text::text;
 
@@ -57,14 +57,7 @@ pub(crate) fn ask<'a>(
     pods: impl Iterator<Item = &'a str>,
     secrets: &SecretStore,
 ) -> Result<Vec<BrokerAnswer>> {
-    let pods: Vec<&str> = pods.collect();
-    let calls = StatusQuery::default().commands(target, pods.iter().copied(), user, secrets);
-
-    let mut answers = Vec::new();
-    for (pod, reply) in pods.into_iter().zip(context.tools.run_all(&calls, secrets)) {
-        answers.push((pod.to_owned(), rabbitmq::read(&reply?)));
-    }
-    Ok(answers)
+    StatusQuery::default().call(user, secrets).ask_each(&context.tools, target, pods, secrets)
 }
 
 /// Asks all running brokers which candidates have the right secrets. The secrets that the pods
@@ -216,14 +209,19 @@ impl<'a> Brokers<'a> {
     /// Reads the secrets that the pods themselves contain. Each pod may have been started with
     /// another password.
     fn secrets_in_pods(&self) -> Result<Vec<Candidate>> {
-        let calls: Vec<_> =
-            self.answers.iter().map(|(pod, _)| rabbitmq::read_secrets(self.target, pod)).collect();
-        let replies = self.context.tools.run_all(&calls, &SecretStore::default());
+        let pods = self.answers.iter().map(|(pod, _)| pod);
+        let answers = login::disclose_secrets().ask_each(
+            &self.context.tools,
+            self.target,
+            pods,
+            &SecretStore::default(),
+        )?;
 
         let mut candidates = Vec::new();
-        for ((pod, _), reply) in self.answers.iter().zip(replies) {
-            if let Some(secrets) = login::from_broker_output(&reply?) {
-                candidates.push(Candidate { holder: Holder::Broker(pod.clone()), secrets });
+        for (pod, answer) in answers {
+            if let Ok(disclosed) = answer {
+                candidates
+                    .push(Candidate { holder: Holder::Broker(pod), secrets: disclosed.decode() });
             }
         }
         Ok(candidates)

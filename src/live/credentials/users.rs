@@ -13,7 +13,7 @@ use crate::kube::target::Target;
 use crate::live::state::{ClusterState, Existence};
 use crate::profile::Release;
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords, UserReport};
-use crate::rabbitmq::{broker, well_known_passwords};
+use crate::rabbitmq::well_known_passwords;
 use crate::system::process::CommandRunner;
 use crate::system::secret::{MIN_SECRET_LENGTH, Secret, SecretKind, SecretStore, placeholder};
 use crate::text::Command;
@@ -55,11 +55,7 @@ pub(crate) fn fetch(
     };
 
     let report = match state.ready().next() {
-        Some(pod) => {
-            let reply =
-                tools.run(&users::query(pod, desired, &passwords), &SecretStore::default())?;
-            broker::read(&reply)
-        }
+        Some(pod) => users::query(desired, &passwords).ask(tools, &release.target, pod)?,
         None if state.has_existing_data() => Err("no broker is ready".to_owned()),
         // A new release starts without users, and with the default virtual host.
         None => Ok(UserReport { vhosts: vec!["/".to_owned()], ..UserReport::default() }),

@@ -8,7 +8,6 @@ use std::thread;
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use super::delays::Holds;
-use super::manifest::BrokerCopy;
 use super::repository::Backup;
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
@@ -16,6 +15,7 @@ use crate::engine::{Step, Task};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
+use crate::rabbitmq::backup::BrokerCopy;
 use crate::system::digest;
 use crate::system::process::CommandSpec;
 use crate::text::printable::one_line;

@@ -8,8 +8,9 @@ use std::mem;
 
 use serde::Serialize;
 
-use super::counts::{Census, CountedQueue, Route, STOPPING_SECONDS};
+use super::counts::STOPPING_SECONDS;
 use super::manifest::Manifest;
+use crate::rabbitmq::message_counts::{Census, CountedQueue, Route};
 use crate::rabbitmq::queues::{QueueName, QueueType};
 
 /// In milliseconds, like all times here.

@@ -7,22 +7,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
 use super::archive::ASSUMED_RATE;
-use super::counts::CountedQueue;
 use super::manifest::Manifest;
 use crate::engine::Step;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::backup::{self, HeldVhost, StartOrder, StartStage};
+use crate::rabbitmq::broker::Call;
+use crate::rabbitmq::message_counts::CountedQueue;
 use crate::rabbitmq::queues::{QueueName, QueueType};
 use crate::system::units::named;
 
 /// The least time that a backup is assumed to take, in seconds.
 const SHORTEST_BACKUP: u64 = 3600;
-/// The message store of a virtual host can need minutes to stop or start.
-const PATIENCE: Duration = Duration::from_secs(600);
 
 /// A queue with messages that expire, and one of the queues that receive them.
 #[derive(Clone, Copy)]
@@ -162,11 +159,11 @@ impl<'a> Holds<'a> {
 
     /// Stops the sources before their targets, and holds the virtual hosts at the next boot.
     pub(super) fn hold(&self, target: &Target) -> Option<Op> {
-        self.call(Function::HoldVhosts, target)
+        self.op(backup::hold_vhosts, target)
     }
 
     pub(super) fn release(&self, target: &Target) -> Option<Op> {
-        self.call(Function::ReleaseVhosts, target)
+        self.op(backup::release_vhosts, target)
     }
 
     /// For restored brokers. It keeps clients out, so that new messages can't hide lost ones.
@@ -177,24 +174,24 @@ impl<'a> Holds<'a> {
         let mut step = start_step();
         step.detail += "; clients wait until the messages are counted";
         for pod in self.manifest.pods() {
-            step = step.repeat(Function::DisconnectClients.without_input().op(target, &pod));
+            step = step.repeat(backup::disconnect_clients().op(target, &pod));
         }
         Some(step.repeat(release))
     }
 
     pub(crate) fn admit_clients(&self, target: &Target) -> Vec<Op> {
-        let start = Function::StartBroker.with(json!({"seconds": 0}));
+        let start = backup::start_broker(Duration::ZERO);
         let pods = if self.is_empty() { Vec::new() } else { self.manifest.pods() };
         pods.iter().map(|pod| start.op(target, pod)).collect()
     }
 
-    fn call(&self, function: Function, target: &Target) -> Option<Op> {
+    fn op(&self, call: fn(&StartOrder<'_>) -> Call, target: &Target) -> Option<Op> {
         let vhosts =
-            self.vhosts.iter().map(|(name, flows)| json!({"name": name, "stages": stages(flows)}));
-        let brokers: Vec<&String> = self.manifest.copies.iter().map(|copy| &copy.node).collect();
+            self.vhosts.iter().map(|(name, flows)| HeldVhost { name, stages: stages(flows) });
+        let brokers = self.manifest.copies.iter().map(|copy| copy.node.as_str());
+        let order = StartOrder { vhosts: vhosts.collect(), brokers: brokers.collect() };
 
-        let call = function.with(json!({"vhosts": vhosts.collect::<Vec<_>>(), "brokers": brokers}));
-        (!self.is_empty()).then(|| call.within(PATIENCE).op(target, &self.manifest.newest().pod))
+        (!self.is_empty()).then(|| call(&order).op(target, &self.manifest.newest().pod))
     }
 }
 
@@ -207,13 +204,12 @@ pub(super) fn start_step() -> Step {
 /// Starts whatever an interrupted backup has left held. Nothing records the right order by then,
 /// so the quorum queues start first.
 pub(super) fn release_any(target: &Target, pod: &str) -> Op {
-    let call = Function::ReleaseVhosts.with(json!({"vhosts": [], "brokers": []}));
-    call.within(PATIENCE).op(target, pod)
+    backup::release_vhosts(&StartOrder::default()).op(target, pod)
 }
 
 /// Orders the units of one virtual host so that each starts after its targets. A cycle is broken
 /// where the fewest messages are at risk.
-fn stages(flows: &[Flow<'_>]) -> Vec<Value> {
+fn stages<'a>(flows: &[Flow<'a>]) -> Vec<StartStage<'a>> {
     // A quorum queue that only receives dead letters starts before the first stage.
     let classic = flows.iter().map(|flow| flow.target).filter(|it| it.kind == QueueType::Classic);
     let queues = flows.iter().map(|flow| flow.source).chain(classic);
@@ -240,17 +236,19 @@ fn stages(flows: &[Flow<'_>]) -> Vec<Value> {
         for (unit, _) in next {
             waiting.remove(unit);
             match unit {
-                Unit::QuorumQueue(name) => queues.push(name),
-                Unit::Broker(name) => brokers.push(name),
+                Unit::QuorumQueue(name) => queues.push(*name),
+                Unit::Broker(name) => brokers.push(*name),
             }
         }
-        stages.push(json!({"queues": queues, "brokers": brokers}));
+        stages.push(StartStage { queues, brokers });
     }
     stages
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     fn queue(name: &str, broker: Option<&str>, messages: u64) -> CountedQueue {

@@ -10,13 +10,11 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::counts::{CountedQueue, Route};
-use crate::kube::op::Op;
-use crate::kube::target::Target;
 use crate::live::MAX_BROKERS;
 use crate::live::journal::recovery::is_broker_name;
 use crate::live::state::lineage::Lineage;
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::backup::BrokerCopy;
+use crate::rabbitmq::message_counts::{CountedQueue, Route};
 use crate::rabbitmq::queues::QueueType;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, is_dns_label, is_dns_name, is_name_char, parse_thousandths};
@@ -67,41 +65,6 @@ pub struct Manifest {
     /// The dead-letter routes of the queues, by id.
     #[serde(default)]
     pub(crate) routes: BTreeMap<String, Route>,
-}
-
-/// The answer of `mqctl_backup:describe`, and what the copy adds to it.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(default, rename_all = "camelCase")]
-pub(crate) struct BrokerCopy {
-    pub(crate) pod: String,
-    pub(crate) node: String,
-    pub(crate) version: String,
-    pub(crate) khepri: bool,
-    pub(crate) folder: String,
-    pub(crate) flags_file: String,
-    /// Data outside `folder`, which mqctl cannot copy.
-    #[serde(skip_serializing)]
-    pub(crate) other_folders: Vec<String>,
-    /// With fewer free bytes, the broker raises an alarm.
-    #[serde(skip_serializing)]
-    pub(crate) disk_limit: u64,
-    pub(crate) links: Vec<Link>,
-    /// The folder of each virtual host that may be held back while the broker boots.
-    pub(crate) vhost_folders: BTreeMap<String, String>,
-    /// Of the files, and after the copy of the archive.
-    pub(crate) bytes: u64,
-    pub(crate) sha256: String,
-    /// The members of quorum queues that were deleted before the last copy. If such a queue was
-    /// declared again, its old members would outvote the new ones.
-    pub(crate) stale_folders: Vec<String>,
-}
-
-/// A shovel or a federation upstream.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct Link {
-    /// `shovel` or `federation`.
-    pub(crate) plugin: String,
-    pub(crate) name: String,
 }
 
 impl BrokerCopy {
@@ -259,10 +222,5 @@ impl Manifest {
             (false, false) => 1,
         };
         first..=all
-    }
-
-    /// Succeeds when the first `size` brokers have elected all that they can.
-    pub(crate) fn await_leaders(&self, target: &Target, size: usize) -> Op {
-        Function::AwaitLeaders.with(json!({"size": size})).op(target, &self.newest().pod)
     }
 }

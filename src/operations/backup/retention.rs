@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::counts::CountedQueue;
 use super::manifest::Manifest;
 use super::repository::{Backup, Entry, Repository};
 use crate::kube::target::Target;
 use crate::live::state::backup::BackupId;
 use crate::live::state::lineage::{self, Cause, CurrentData, DataLoss};
+use crate::rabbitmq::message_counts::CountedQueue;
 
 /// Why retention doesn't delete a backup.
 #[derive(Clone, Copy, Debug)]

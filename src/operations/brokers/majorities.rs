@@ -148,7 +148,7 @@ pub(super) fn wait_until_spare(
     step.guards.push(guard.clone());
 
     // The first wait covers the metadata store and the stream coordinator, which are not queues.
-    step.repeat(membership::await_dispensable(&guard.release.target, pod, size))
+    step.repeat(membership::await_dispensable(size).op(&guard.release.target, pod))
         .action(WaitForMajorities { pod: pod.to_owned(), small_queues: guard.small_queues })
 }
 

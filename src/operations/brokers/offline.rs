@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::guards::{self, ReferenceGuard};
 use super::kubectl::{self, Grace};
@@ -18,7 +18,7 @@ use crate::error::Failure;
 use crate::kube::helper_pod;
 use crate::live::Live;
 use crate::live::refusals::require_running_set;
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::backup;
 
 /// What happens to the pod of a broker that is offline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,8 +66,7 @@ impl<'a> Offline<'a> {
     pub(crate) fn take_all(&self, mut step: Step, last_actions: Vec<Action>) -> Step {
         let pods = &self.live.names().pods;
         for pod in pods {
-            step =
-                step.run(Function::DisconnectClients.without_input().op(self.live.target(), pod));
+            step = step.run(backup::disconnect_clients().op(self.live.target(), pod));
         }
         step.actions.extend(last_actions);
         self.stop(step, pods)
@@ -82,8 +81,7 @@ impl<'a> Offline<'a> {
         }
 
         for pod in pods.iter().rev() {
-            let call = Function::StopBroker.without_input().within(Duration::from_secs(600));
-            step = step.run(call.op(target, pod).stopping(&[pod]));
+            step = step.run(backup::stop_broker().op(target, pod).stopping(&[pod]));
 
             // The broker has stopped already, so its preStop hook has nothing to wait for.
             if self.fate == PodFate::Deleted {
@@ -122,16 +120,14 @@ fn recreate_pods(live: &Live, step: Step, manifest: &Value) -> Step {
 
 /// Starts those of the brokers that are stopped within their pods, and waits for all of them.
 fn start_in_pods(live: &Live, mut step: Step, pods: &[String]) -> Step {
-    let start = |pod, seconds: u32| {
-        Function::StartBroker.with(json!({"seconds": seconds})).op(live.target(), pod)
-    };
+    let start = |pod, wait| backup::start_broker(wait).op(live.target(), pod);
 
     // Each may need the others to boot.
     for pod in pods.iter().skip(1) {
-        step = step.try_run(start(pod, 0));
+        step = step.try_run(start(pod, Duration::ZERO));
     }
     for pod in pods {
-        step = step.repeat(start(pod, 20));
+        step = step.repeat(start(pod, Duration::from_secs(20)));
     }
     step.wait(Condition::Ready(pods.to_vec()))
 }

@@ -14,7 +14,7 @@ use crate::engine::{Step, StepId, Task};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::rabbitmq;
+use crate::rabbitmq::definitions::{export, exported_json};
 use crate::system::atomic_file::{self, Readers};
 use crate::system::process::{CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
@@ -31,8 +31,7 @@ pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
 /// # Errors
 /// The broker does not answer, or its answer is incomplete.
 pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<DefinitionsDocument> {
-    let mut reply =
-        context.tools.run(&rabbitmq::definitions::export(target, pod), &SecretStore::default())?;
+    let mut reply = context.tools.run(&export().on(target, pod), &SecretStore::default())?;
     context.stop_if_interrupted()?;
 
     // An export can have many megabytes, so it is not copied.
@@ -59,7 +58,7 @@ pub(crate) struct SaveDefinitions {
 
 impl SaveDefinitions {
     pub(crate) fn new(target: &Target, pod: &str, file: PathBuf) -> Self {
-        Self { export: rabbitmq::definitions::export(target, pod), file }
+        Self { export: export().on(target, pod), file }
     }
 }
 
@@ -86,13 +85,6 @@ fn save_answer(file: &Path, reply: &CommandOutput) -> Result<()> {
     serde_json::from_str::<serde::de::IgnoredAny>(json)
         .map_err(|_| anyhow!("the broker did not return its definitions"))?;
     save(file, &format!("{json}\n"))
-}
-
-fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
-    if !reply.success() {
-        return Err(rabbitmq::definitions::export_failure(reply));
-    }
-    Ok(rabbitmq::broker::answer(reply).unwrap_or_default())
 }
 
 /// Saves the definitions (users, queues, policies) as JSON on this computer. They are enough to

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::definitions::{Definitions, DefinitionsDiff, DefinitionsDocument};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
-use crate::rabbitmq::connections::Connections;
+use crate::rabbitmq::connections::{self, Connections};
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::system::secret::SecretStore;
@@ -30,9 +30,7 @@ pub(crate) fn compare(
 }
 
 fn fetch_connections(context: &Context, target: &Target, pod: &str) -> Result<Connections> {
-    let reply = context.tools.run(&Connections::command(target, pod), &SecretStore::default())?;
-    context.stop_if_interrupted()?;
-    Ok(Connections::parse(&reply))
+    Ok(connections::list().ask(&context.tools, target, pod)?.unwrap_or_default())
 }
 
 /// Asks the broker which of the entries are in use. Returns `None` if there is nothing to delete.

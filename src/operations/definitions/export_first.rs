@@ -76,15 +76,15 @@ impl Exporter {
     /// its volume may be ready beside the cluster, and would export nothing of value.
     pub(crate) fn find(context: &Context, target: &Target, pods: &[&str]) -> Result<Option<Self>> {
         let exports: Vec<_> =
-            pods.iter().map(|pod| rabbitmq::definitions::export(target, pod)).collect();
+            pods.iter().map(|pod| rabbitmq::definitions::export().on(target, pod)).collect();
         let replies = context.tools.run_all(&exports, &SecretStore::default());
         let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
         context.stop_if_interrupted()?;
 
         if let Some(refused) =
             replies.iter().find(|reply| rabbitmq::broker::refusal(reply).is_some())
+            && let Err(failure) = rabbitmq::definitions::exported_json(refused)
         {
-            let failure = rabbitmq::definitions::export_failure(refused);
             output::print_error_and_hints_as_warning(&Failure { code: None, ..failure }.into());
         }
 
@@ -101,7 +101,7 @@ impl Exporter {
     }
 
     pub(crate) fn json(&self) -> &str {
-        rabbitmq::broker::answer(&self.reply).unwrap_or_default()
+        rabbitmq::definitions::exported_json(&self.reply).unwrap_or_default()
     }
 
     /// Returns a warning if the export lacks queues of the inventory.

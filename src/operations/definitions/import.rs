@@ -24,7 +24,7 @@ const DELETES_NOTHING: &str = "; nothing is deleted";
 /// Returns the action that imports the definitions through this pod.
 pub(crate) fn action(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Action {
     ImportDefinitions {
-        op: rabbitmq::import(target, pod, definitions.clone()),
+        op: rabbitmq::definitions::import(definitions.clone()).op(target, pod),
         definitions: definitions.clone(),
         pod: pod.to_owned(),
     }

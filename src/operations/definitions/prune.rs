@@ -134,7 +134,7 @@ fn deletion(target: &Target, pod: &str, surplus: &Surplus) -> Step {
     let impact = if in_use.is_empty() { Impact::Modifying } else { Impact::Destructive };
     let step = Step::new(impact, "delete definitions", detail.join("; "))
         .loses(entries.iter().filter_map(announced_loss))
-        .run(definitions::delete(target, pod, entries, &in_use))
+        .run(definitions::delete(entries, &in_use).op(target, pod))
         .action(VerifyDeleted { entries: entries.clone(), pod: pod.to_owned() })
         .done(format!("deleted {summary}"));
     Step { diff: Some(Page::from_diff(&lines.join("\n"))), ..step }

@@ -116,9 +116,8 @@ fn import(run: &Execution<'_>, op: &Op, file: &DefinitionsFile, pod: &str) -> Re
         return Err(error);
     }
 
-    let reply =
-        run.run(&rabbitmq::definitions::find_refused(&run.plan.target, pod, file.clone()))?;
-    match rabbitmq::broker::read(&reply) {
+    let search = rabbitmq::definitions::find_refused(file.clone());
+    match search.ask(&run.context.tools, &run.plan.target, pod)? {
         Ok(Some(entry)) => Err(file.refusal_of_entry(&entry).into()),
         _ => Err(error),
     }
@@ -173,7 +172,7 @@ fn import_until_complete(
                 Attempt { remaining: names.len(), were_all_running: are_all_running(run, pod)? };
             let only = Some(Arc::new(names.into_iter().collect()));
             let rest = DefinitionsFile { only, ..file.clone() };
-            import(run, &rabbitmq::import(target, pod, rest.clone()), &rest, pod)?;
+            import(run, &rabbitmq::definitions::import(rest.clone()).op(target, pod), &rest, pod)?;
             last_attempt = Some(attempt);
         }
     })

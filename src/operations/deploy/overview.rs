@@ -14,10 +14,10 @@ use crate::engine::{Impact, Overview, Plan};
 use crate::helm::HelmRelease;
 use crate::kube::objects;
 use crate::live::journal::Change;
-use crate::operations::backup::counts::Census;
 use crate::profile::{self, Release, record};
-use crate::rabbitmq::broker::{self, Function};
+use crate::rabbitmq::message_counts::Census;
 use crate::rabbitmq::queues::QueueType;
+use crate::rabbitmq::{connections, message_counts};
 use crate::system::secret::SecretStore;
 use crate::system::secret::in_values::masked;
 use crate::system::units::count;
@@ -232,8 +232,7 @@ fn effects(context: &Context, change: &ReleaseChange<'_>, plan: &Plan) -> Vec<[S
     }
 
     let (clients, census) = ask_broker(context, change).unwrap_or_default();
-    let connections =
-        clients.map_or("all connections".to_owned(), |all| count(all.len(), "connection"));
+    let connections = clients.map_or("all connections".to_owned(), |all| count(all, "connection"));
     let away = match &census {
         _ if change.release.profile.replicas < 3 || distribution::needs_shutdown(change) => {
             "all queues".to_owned()
@@ -263,13 +262,14 @@ fn effects(context: &Context, change: &ReleaseChange<'_>, plan: &Plan) -> Vec<[S
 fn ask_broker(
     context: &Context,
     change: &ReleaseChange<'_>,
-) -> Option<(Option<Vec<Value>>, Option<Census>)> {
+) -> Option<(Option<usize>, Option<Census>)> {
     let Release { target, .. } = change.release;
     let pod = change.state.ready().next()?;
-    let calls = [Function::ListClients, Function::CountMessages]
-        .map(|function| function.without_input().within(PATIENCE).on(target, pod));
+    let clients = connections::list().within(PATIENCE);
+    let counts = message_counts::count_messages().within(PATIENCE);
 
-    let replies = context.tools.run_all(&calls, &SecretStore::default());
-    let [Ok(clients), Ok(census)] = replies.as_slice() else { return None };
-    Some((broker::read(clients).ok(), broker::read(census).ok()))
+    let commands = [clients.on(target, pod), counts.on(target, pod)];
+    let replies = context.tools.run_all(&commands, &SecretStore::default());
+    let [Ok(listed), Ok(counted)] = replies.as_slice() else { return None };
+    Some((clients.read(listed).unwrap_or_default().count(), counts.read(counted).ok()))
 }

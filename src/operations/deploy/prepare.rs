@@ -416,9 +416,10 @@ fn add_tls_steps(context: &Context, plan: &mut Plan, change: &ReleaseChange<'_>)
     // An empty plan gets the login only if a broker refuses it now, so that a second run does not
     // hide the failure of the first.
     if plan.steps.is_empty() {
-        let login = tls_login::command(target, &names.pods[0], &profile.credentials.username);
-        let reply = context.tools.run(&login, &change.credentials.secrets)?;
-        if !matches!(tls_login::parse(&reply), TlsLogin::Failed(_)) {
+        let login = tls_login::log_in(&profile.credentials.username);
+        let reply =
+            context.tools.run(&login.on(target, &names.pods[0]), &change.credentials.secrets)?;
+        if matches!(login.read(&reply), Ok(TlsLogin::Accepted(_) | TlsLogin::Untested(_))) {
             return Ok(());
         }
     }

@@ -7,7 +7,6 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::open_users;
-use crate::system::secret::SecretStore;
 use crate::text::printable::one_line;
 use crate::text::{Text, mqctl};
 
@@ -23,12 +22,10 @@ pub(crate) fn refuse(
 ) -> Result<Option<Text>> {
     let Release { profile, target, .. } = release;
     let pod = state.ready().next();
-    let mut users = None;
-    if let Some(pod) = pod {
-        let query = open_users::query(target, pod);
-        users = open_users::read(&context.tools.run(&query, &SecretStore::default())?);
-    }
-    context.stop_if_interrupted()?;
+    let users = match pod {
+        Some(pod) => open_users::list().ask(&context.tools, target, pod)?.ok(),
+        None => None,
+    };
 
     let Some((pod, mut users)) = pod.zip(users) else {
         return Ok(Some(Text::from(

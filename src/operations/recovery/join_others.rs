@@ -79,7 +79,7 @@ impl Recovery<'_> {
         let peer = self.evidence.name_of(self.serving_pod());
         let step = Step::changes(format!("join {pod} to the cluster"), "if it has started alone")
             .wait(Condition::Booted(vec![pod.clone()]))
-            .repeat(membership::join(self.target, pod, &peer))
+            .repeat(membership::join(&peer).op(self.target, pod))
             .done(format!("{pod} has joined"));
         Some(step)
     }
@@ -95,8 +95,8 @@ impl Recovery<'_> {
         let broker = self.evidence.name_of(pod);
         Step::destroys(format!("forget {pod}"), "deletes its classic queues; then it can rejoin")
             .loses([Loss::Broker(pod.to_owned())])
-            .try_run(membership::forget(self.target, through, &broker))
-            .repeat(membership::require_forgotten(self.target, through, &broker))
+            .try_run(membership::forget(&broker).op(self.target, through))
+            .repeat(membership::require_forgotten(&broker).op(self.target, through))
             .done(format!("{pod} forgotten"))
     }
 
@@ -126,14 +126,14 @@ impl Recovery<'_> {
         let detail = format!("to their member on {pod}, the only one with data");
         let queues = Step::destroys("shrink quorum queues", detail)
             .loses([Loss::ReplicatedMessages])
-            .try_run(membership::shrink_quorum_queues(self.target, pod))
+            .try_run(membership::shrink_quorum_queues().op(self.target, pod))
             .done("quorum queues shrunk");
 
         let lost_brokers: Vec<String> = lost.iter().map(|pod| self.evidence.name_of(pod)).collect();
         let detail = format!("they keep the messages that {pod} has");
         let streams = Step::destroys("shrink streams", detail)
             .notes([format!("streams with members only on {} come back empty", lost.join(", "))])
-            .repeat(membership::shrink_streams(self.target, pod, &lost_brokers))
+            .repeat(membership::shrink_streams(&lost_brokers).op(self.target, pod))
             .done("streams shrunk");
 
         vec![queues, streams]
@@ -154,19 +154,16 @@ impl Recovery<'_> {
         }
 
         let pod = self.first_pod();
-        let place = membership::place_members(
-            self.target,
-            pod,
-            self.state.size(),
-            Placement::QueuesWithTooFewMembers,
-        );
+        let place =
+            membership::place_members(self.state.size(), Placement::QueuesWithTooFewMembers)
+                .op(self.target, pod);
         let detail = "one at a time, each after the one before has all messages";
         let grow = Step::changes("add stream members", detail)
             .repeat(place)
             .done("streams have their members again");
 
         let verify = Step::reads("no stream is shorter", "than before the blank brokers joined")
-            .run(membership::verify_streams(self.target, pod))
+            .run(membership::verify_streams().op(self.target, pod))
             .done("streams have kept their messages");
 
         vec![grow, verify]

@@ -11,9 +11,8 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, recovery};
 use crate::operations::brokers::statefulset;
-use crate::rabbitmq::broker::Function;
-use crate::rabbitmq::pod_of;
 use crate::rabbitmq::versions::Series;
+use crate::rabbitmq::{membership, pod_of};
 use crate::system::process::StdinPart;
 use crate::text::Text;
 
@@ -105,7 +104,7 @@ impl Recovery<'_> {
 
     /// Without this step the brokers look whole, but direct exchanges route no message.
     fn restore_routing(&self) -> Step {
-        let register = Function::RegisterProjections.without_input();
+        let register = membership::register_projections();
         Step::changes("routing tables for this version", "4.3 has left only its own")
             .run(register.op(self.target, self.earliest_pod()))
     }

@@ -129,7 +129,7 @@ impl Replacement<'_> {
         Step::destroys(format!("forget {pod}"), format!("loses {}", count(lost.len(), "queue")))
             .effects(vec![effect])
             .loses([Loss::Broker(pod.to_owned())])
-            .repeat(membership::forget(recovery.target, recovery.earliest_pod(), &broker))
+            .repeat(membership::forget(&broker).op(recovery.target, recovery.earliest_pod()))
             .done(format!("{pod} forgotten"))
     }
 
@@ -174,7 +174,7 @@ impl Replacement<'_> {
         let step = Step::changes(format!("start {pod} without data"), "it joins the cluster");
         statefulset::apply(recovery.state, step, &recovery.desired)
             .wait(Condition::Booted(vec![pod.to_owned()]))
-            .repeat(membership::join(recovery.target, pod, &peer))
+            .repeat(membership::join(&peer).op(recovery.target, pod))
             .wait(Condition::AllReady)
             .done(format!("{pod} has joined"))
     }

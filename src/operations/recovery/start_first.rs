@@ -12,7 +12,7 @@ use crate::error::Failure;
 use crate::helm;
 use crate::kube::{kubectl, recovery};
 use crate::operations::brokers::{roll, statefulset};
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::membership;
 
 /// The file that says that this pod has already forced a boot. In the built-in chart `/tmp` is a
 /// volume, so a container that restarts in the same pod is not forced again. With other charts it
@@ -85,7 +85,7 @@ impl Recovery<'_> {
         let detail = "without a restart, when it waits for its peers: it loads its own copy";
         Step::new(impact, format!("release {pod}"), detail)
             .wait(Condition::WaitingForPeers(self.details.first.clone()))
-            .run(Function::ForceLoad.without_input().op(self.target, pod))
+            .run(membership::force_load().op(self.target, pod))
             .done(format!("{pod} released"))
     }
 

@@ -49,7 +49,7 @@ impl Recovery<'_> {
 
         let detail = "a write without effect, so that it sends what the others lack";
         let step = Step::changes("wake the leader of Khepri", detail)
-            .try_run(membership::write_to_khepri(self.target, &running[0]))
+            .try_run(membership::write_to_khepri().op(self.target, &running[0]))
             .done("leader of Khepri asked to send its log");
         Some(step)
     }

@@ -34,7 +34,7 @@ use crate::operations::brokers::volumes::KeepAside;
 use crate::operations::brokers::{removal, shutdown, start};
 use crate::operations::deploy::steps::read_back;
 use crate::profile::Release;
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::{backup, login};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
 use crate::text::{Text, mqctl, text};
@@ -277,14 +277,15 @@ impl Restore<'_> {
 
             // The probes of some charts log in, and the next pod may wait for that.
             if self.sets_password && started == 0 {
-                let change = Function::ChangePassword.with(json!({"username": manifest.username}));
-                let change = change.hiding("password", StdinPart::JsonSecret(SecretKind::Password));
+                let change = login::change_password(&manifest.username, SecretKind::Password);
                 step = step
                     .wait(Condition::Booted(pods[..1].to_vec()))
                     .repeat(change.op(target, &pods[0]));
             }
 
-            step = step.wait(Condition::Booted(pods)).repeat(manifest.await_leaders(target, size));
+            step = step
+                .wait(Condition::Booted(pods))
+                .repeat(backup::await_leaders(size).op(target, &manifest.newest().pod));
             steps.push(step.done(format!("{list} started")));
             started = size;
         }

@@ -47,7 +47,7 @@ pub enum Part {
 }
 
 impl TrafficQuery<'_> {
-    pub fn call(&self) -> Call {
+    pub fn call(&self) -> Call<Sample> {
         let Self { window, queues, parts } = self;
         let input = json!({"milliseconds": window.as_millis(), "queues": queues, "parts": parts});
         Function::SampleTraffic.with(input).within(*window + Duration::from_secs(20))

@@ -251,6 +251,16 @@ impl CommandRunner {
         self.kubeconfig.get().is_some()
     }
 
+    /// Returns an error after Ctrl-C or SIGTERM.
+    pub(crate) fn stop_if_interrupted(&self) -> Result<()> {
+        if self.interrupted.load(Ordering::SeqCst) {
+            return Err(Failure::new(ErrorKind::Interrupted, "interrupted")
+                .hint("run the same command again to continue")
+                .into());
+        }
+        Ok(())
+    }
+
     /// Checks that a program is installed, so that mqctl fails before its first call and not in the
     /// middle of a run.
     ///

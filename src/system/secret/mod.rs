@@ -294,7 +294,7 @@ fn without_quotes(json: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rabbitmq::login::from_broker_output;
+
     use crate::system::digest;
 
     #[test]
@@ -372,14 +372,6 @@ mod tests {
         let mut secrets = SecretStore::default();
         secrets.insert(SecretKind::Password, Secret::new("password").unwrap());
         assert_eq!(secrets.redact("wrong password"), "wrong (password)");
-    }
-
-    #[test]
-    fn reads_secrets_from_broker_output() {
-        let parse = |stdout| from_broker_output(&crate::kube::kubectl::tests::reply(0, stdout, ""));
-        let secrets = parse(r#"mqctl {"cookie":"Y29va2ll","password":null}"#).unwrap();
-        assert_eq!(secrets.get(SecretKind::ErlangCookie).unwrap().reveal(), "cookie");
-        assert!(secrets.get(SecretKind::Password).is_none() && parse("Error: no\n").is_none());
     }
 
     #[test]

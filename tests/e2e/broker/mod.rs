@@ -84,7 +84,7 @@ impl Caller<'_> {
         self.called.borrow_mut().push(function);
         let namespace = self.world.namespace.0.clone();
         let target = Target { namespace, container: "rabbitmq".to_owned(), ..Target::default() };
-        let call = function.with(input).on(&target, "mq-0");
+        let call = function.with_test_input(input).on(&target, "mq-0");
 
         let mut kubectl = Command::new("kubectl");
         kubectl

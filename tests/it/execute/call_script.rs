@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use mqctl::kube::target::Target;
-use mqctl::rabbitmq::broker::Function;
+use mqctl::rabbitmq::definitions;
 use mqctl::system::secret::SecretStore;
 
 const ANSWERS: &str = r#"printf 'mqctl-result %s\n{ok, ok}' "$(printf '"by erl_call"' | base64)""#;
@@ -27,7 +27,7 @@ fn call(erl_call: &str, variables: &[(&str, &str)]) -> (i32, String) {
     }
     std::fs::write(container.path().join(".erlang.cookie"), "OFTHEFILE").unwrap();
 
-    let stdin = Function::ListClients.without_input().on(&Target::default(), "q-0").stdin;
+    let stdin = definitions::export().on(&Target::default(), "q-0").stdin;
     // Other tests on this machine may run brokers with TLS.
     let script = String::from_utf8(stdin.fill(&SecretStore::default()).unwrap().to_vec()).unwrap();
     std::fs::write(

@@ -21,8 +21,7 @@ use crate::operations::credentials::retire_secrets::retire;
 use crate::operations::credentials::{read_to_rotate, user_passwords};
 use crate::operations::deploy::steps::users as user_steps;
 use crate::profile::Release;
-use crate::rabbitmq::broker;
-use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords, UserReport};
+use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords};
 use crate::system::secret::{Secret, SecretKind, SecretStore};
 use crate::text::mqctl;
 
@@ -52,8 +51,8 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
 
     let by_user = [(name.to_owned(), new)].into();
     let passwords = Arc::new(Passwords { target: target.clone(), by_user });
-    let query = users::query(&pod.name, slice::from_ref(user), &passwords);
-    let report: UserReport = broker::read(&context.tools.run(&query, &SecretStore::default())?)
+    let report = users::query(slice::from_ref(user), &passwords)
+        .ask(&context.tools, target, &pod.name)?
         .map_err(|reason| Failure::before_changes(ErrorKind::Failed, reason))?;
     if !user_steps::has_desired_access(user, &report, target) {
         return Err(not_applied(release).into());

@@ -48,7 +48,8 @@ pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attach
     for ((file, call), reply) in files.into_iter().zip(calls).zip(replies) {
         let mut reply = reply?;
         if file == DEFINITIONS {
-            reply.stdout = rabbitmq::broker::answer(&reply).unwrap_or_default().to_owned().into();
+            reply.stdout =
+                rabbitmq::definitions::exported_json(&reply).unwrap_or_default().to_owned().into();
         }
         attachments.push(Attachment { file, call, reply });
     }
@@ -77,7 +78,7 @@ fn calls(snapshot: &Snapshot) -> Vec<(&'static str, CommandSpec)> {
         calls.push(("previous-logs.txt", kubectl::previous_logs(target, Some(LOG_LINES))));
     }
     if let Some(pod) = cluster.ready().next() {
-        calls.push((DEFINITIONS, rabbitmq::definitions::export(target, pod)));
+        calls.push((DEFINITIONS, rabbitmq::definitions::export().on(target, pod)));
     }
     calls
 }

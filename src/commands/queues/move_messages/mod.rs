@@ -14,6 +14,7 @@ use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::IMPORT_PERMISSIONS;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
+use crate::rabbitmq::messages::Destination;
 use crate::system::secret::SecretStore;
 use crate::system::units::count;
 use crate::text::printable::one_line;
@@ -137,8 +138,10 @@ fn step(
         profile: profile.to_owned(),
         pod: source.pod.clone(),
         source: source.name.clone(),
-        to: target.map(|target| target.name.name.clone()),
-        origins,
+        to: match target {
+            Some(target) => Destination::Queue(target.name.name.clone()),
+            None => Destination::Origins(origins),
+        },
         total,
     };
     Ok(Step::new(impact, "move the messages", "each leaves once its target has confirmed it")

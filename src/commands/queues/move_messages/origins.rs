@@ -4,14 +4,12 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use serde_json::json;
 
-use crate::commands::queues::live_queue::{LiveQueue, ask};
+use crate::commands::queues::live_queue::LiveQueue;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Release;
-use crate::rabbitmq::broker::Function;
-use crate::rabbitmq::messages::Origins;
+use crate::rabbitmq::messages::{self, Origins};
 use crate::text::printable::one_line;
 
 /// Returns the origins of the next `total` messages. If the broker can't read them all without
@@ -25,9 +23,9 @@ pub(super) fn fetch(
     source: &LiveQueue,
     total: u64,
 ) -> Result<Vec<String>> {
-    let call = Function::ListOrigins.with(json!({"queue": source.name, "limit": total}));
+    let call = messages::origins(&source.name, total);
     let Origins { possible, next } =
-        ask(context, "find the origins", &call.on(&release.target, &source.pod))?;
+        call.require(&context.tools, &release.target, &source.pod, "find the origins")?;
     let command = |flags: &[&str]| source.name.command("move", &release.profile.name, flags);
 
     for (position, origin) in next.iter().enumerate() {

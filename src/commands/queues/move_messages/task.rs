@@ -1,20 +1,17 @@
 //! Moves messages in calls of a few seconds each, between which mqctl shows its progress.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
-use crate::commands::queues::live_queue::ask;
+
 use crate::engine::Task;
 use crate::engine::execution::Execution;
 use crate::engine::report::Finding;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::rabbitmq::broker::Function;
-use crate::rabbitmq::messages::{Cause, MoveResult, Obstacle};
+use crate::rabbitmq::messages::{self, Cause, Destination, MoveResult, Obstacle};
 use crate::rabbitmq::queues::QueueName;
 use crate::system::units::{count, format_number};
 use crate::text::printable::one_line;
@@ -23,24 +20,18 @@ use crate::ui::page::Page;
 
 pub(super) const MAKE_ROOM: &str = "raise the limit, or wait until consumers have made room";
 
-/// Longer than all the waits of one call together.
-const CALL_LIMIT: Duration = Duration::from_secs(180);
-
 #[derive(Debug)]
 pub(super) struct MoveMessages {
     pub(super) profile: String,
     pub(super) pod: String,
     pub(super) source: QueueName,
-    /// `None` for the origin of each message.
-    pub(super) to: Option<String>,
-    /// The origins that the plan has named.
-    pub(super) origins: Vec<String>,
+    pub(super) to: Destination,
     pub(super) total: u64,
 }
 
 impl Task for MoveMessages {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.op(target, self.total, None)]
+        vec![messages::move_some(&self.source, &self.to, self.total, None).op(target, &self.pod)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
@@ -67,17 +58,6 @@ impl Task for MoveMessages {
 }
 
 impl MoveMessages {
-    fn op(&self, target: &Target, limit: u64, memory_baseline: Option<u64>) -> Op {
-        let mut input = json!({"queue": self.source, "to": self.to, "limit": limit});
-        if self.to.is_none() {
-            input["origins"] = json!(self.origins);
-        }
-        if let Some(bytes) = memory_baseline {
-            input["memoryBaseline"] = bytes.into();
-        }
-        Function::MoveMessages.with(input).within(CALL_LIMIT).op(target, &self.pod)
-    }
-
     fn move_some(
         &self,
         run: &Execution<'_>,
@@ -86,7 +66,12 @@ impl MoveMessages {
     ) -> Result<MoveResult> {
         run.context.stop_if_interrupted()?;
         run.lock.require_held(run)?;
-        ask(run.context, "move", self.op(&run.plan.target, limit, memory_baseline).command())
+        messages::move_some(&self.source, &self.to, limit, memory_baseline).require(
+            &run.context.tools,
+            &run.plan.target,
+            &self.pod,
+            "move",
+        )
     }
 
     fn share(&self, moved: u64) -> String {

@@ -1,12 +1,9 @@
 //! `mqctl queues peek [NAME] QUEUE`
 
-use std::time::Duration;
-
 use anyhow::Result;
 use clap::{Args, value_parser};
-use serde_json::json;
 
-use super::live_queue::{Candidates, LiveQueue, ask};
+use super::live_queue::{Candidates, LiveQueue};
 use super::selection::QueueArgs;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -14,7 +11,7 @@ use crate::error::{ErrorKind, Failure};
 use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::IMPORT_PERMISSIONS;
 use crate::live::{Live, discovery};
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::messages;
 use crate::system::units::count;
 use crate::ui::{output, prompt};
 use page::Sample;
@@ -67,10 +64,9 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
         } else {
             (page::EXCERPT, 0)
         };
-        let input =
-            json!({"queue": queue.name, "limit": limit, "bodyBytes": body, "headerBytes": headers});
-        let call = Function::PeekMessages.with(input).within(Duration::from_secs(120));
-        messages = ask(context, "read the messages", &call.on(&release.target, &queue.pod))?;
+        let peek = messages::peek(&queue.name, limit, body, headers);
+        messages =
+            peek.require(&context.tools, &release.target, &queue.pod, "read the messages")?;
     }
 
     let sample = Sample { release: &release, queue, messages };

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 
 use super::attachments::collect::Collected;
-use super::counts::{Census, CountedQueue};
-use super::manifest::{BrokerCopy, FORMAT, Manifest};
+use super::manifest::{FORMAT, Manifest};
 use super::offer;
 use super::repository::{Backup, Entry, Repository};
 use super::retention::{self, Retention};
@@ -28,7 +27,8 @@ use crate::live::state::backup::BackupId;
 use crate::live::state::lineage::{self, BrokerData, CurrentData, Lineage, RECOMMENDED_FOR};
 use crate::operations::brokers::offline::Offline;
 use crate::profile::{Release, record};
-use crate::rabbitmq::broker::{self, Function};
+use crate::rabbitmq::backup::{self, BrokerCopy};
+use crate::rabbitmq::message_counts::{self, CountedQueue};
 use crate::rabbitmq::pod_of;
 use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::timestamp::Timestamp;
@@ -76,8 +76,9 @@ pub(crate) fn plan(
     let copies = describe_brokers(context, release, state)?;
     let cluster = fetch_queues(context, release, Some(&names.pods[0]))?
         .map_err(|reason| unread_queues(profile, &reason))?;
-    let reply = context.tools.run(&Census::command(target, &names.pods[0]), secrets)?;
-    let census: Census = broker::read(&reply).map_err(|reason| unread_queues(profile, &reason))?;
+    let census = message_counts::count_messages()
+        .ask(&context.tools, target, &names.pods[0])?
+        .map_err(|reason| unread_queues(profile, &reason))?;
 
     let now = context.now();
     let mut manifest = Manifest {
@@ -194,15 +195,17 @@ pub(super) fn describe_brokers(
         return Err(not_whole("the StatefulSet is still replacing pods".to_owned()).into());
     }
 
-    let describe = Function::DescribeData.without_input();
-    let calls: Vec<_> = names.pods.iter().map(|pod| describe.on(target, pod)).collect();
-    let replies = context.tools.run_all(&calls, &SecretStore::default());
-    context.stop_if_interrupted()?;
+    let answers = backup::describe_data().ask_each(
+        &context.tools,
+        target,
+        &names.pods,
+        &SecretStore::default(),
+    )?;
 
     let mut copies: Vec<BrokerCopy> = Vec::new();
-    for (pod, reply) in names.pods.iter().zip(replies) {
-        let copy: BrokerCopy = broker::read(&reply?)
-            .map_err(|reason| not_whole(format!("`{pod}` does not answer: {reason}")))?;
+    for (pod, answer) in answers {
+        let copy =
+            answer.map_err(|reason| not_whole(format!("`{pod}` does not answer: {reason}")))?;
         if copies.first().is_some_and(|first| first.version != copy.version) {
             return Err(not_whole("they run different versions".to_owned()).into());
         }
@@ -213,7 +216,7 @@ pub(super) fn describe_brokers(
             );
             return Err(Failure::before_changes(ErrorKind::Mismatch, message).into());
         }
-        copies.push(BrokerCopy { pod: pod.clone(), ..copy });
+        copies.push(BrokerCopy { pod, ..copy });
     }
     Ok(copies)
 }

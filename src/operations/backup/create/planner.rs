@@ -3,8 +3,6 @@
 use std::slice;
 use std::sync::Arc;
 
-use serde_json::json;
-
 use super::health;
 use super::tasks::{CopyVolume, CountMessages, DeleteBackups, PrepareRepository, WriteManifest};
 use crate::context::operation::OperationKind;
@@ -15,15 +13,15 @@ use crate::live::Live;
 use crate::live::refusals::refusal;
 use crate::operations::backup::archive::{ASSUMED_RATE, Mount};
 use crate::operations::backup::attachments::collect::Collected;
-use crate::operations::backup::counts::Census;
 use crate::operations::backup::delays::{self, Flow, Holds};
-use crate::operations::backup::manifest::{BrokerCopy, Manifest};
+use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, origin_file};
 use crate::operations::backup::retention::Retention;
 use crate::operations::backup::volumes::{self, RESTART_OF_POD, Volumes};
 use crate::operations::brokers::login::ready_line;
 use crate::operations::brokers::offline::{self, Offline};
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::backup::{BrokerCopy, write_data_id};
+use crate::rabbitmq::message_counts::Census;
 use crate::rabbitmq::queues::{ClusterQueues, QueueType};
 use crate::system::units::{count, named};
 use crate::text::{Text, mqctl};
@@ -244,7 +242,7 @@ fn effects(volumes: &Volumes<'_>, manifest: &Manifest, cluster: &ClusterQueues) 
 /// Writes an ID to each volume that has none yet.
 fn mark_data(volumes: &Volumes<'_>, backup: &Backup) -> Option<Step> {
     let id = &backup.entry.id;
-    let write = Function::WriteDataId.with(json!({"id": id}));
+    let write = write_data_id(&id.to_string());
 
     let mut step = Step::changes("mark the volumes", "so that later backups notice a loss of data");
     for broker in backup.manifest.lineage.brokers.iter().filter(|broker| broker.data_id == *id) {

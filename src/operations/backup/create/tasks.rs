@@ -15,13 +15,13 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::backup::BackupNote;
 use crate::operations::backup::archive::{self, Mount};
-use crate::operations::backup::counts::{Census, CountedQueue, STOPPING_SECONDS};
+use crate::operations::backup::counts::{self, STOPPING_SECONDS};
 use crate::operations::backup::delays::{self, Flow};
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, Entry, MANIFEST, Repository};
-use crate::rabbitmq::broker::{self, Function};
-use crate::rabbitmq::pod_of;
+use crate::rabbitmq::message_counts::{Census, CountedQueue};
 use crate::rabbitmq::queues::QueueType;
+use crate::rabbitmq::{membership, pod_of};
 use crate::ui::output::format_bytes;
 
 /// Messages per second that a consumer may take although it was idle whenever mqctl looked.
@@ -161,7 +161,7 @@ impl Task for CountMessages {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let census = Census::fetch(run, &self.0)?;
+        let census = counts::fetch(run, &self.0)?;
         run.report.finding::<Results>().counts.push((self.0.clone(), census));
         Ok(())
     }
@@ -208,8 +208,9 @@ impl CopyVolume {
             return Ok(kubectl::items(&reply).is_empty());
         }
 
-        let reply = run.require(&Function::ReadEvidence.without_input().on(target, pod))?;
-        Ok(broker::read::<Value>(&reply).is_ok_and(|evidence| evidence["stopped"] == true))
+        let call = membership::evidence();
+        let reply = run.require(&call.on(target, pod))?;
+        Ok(call.read(&reply).is_ok_and(|vm| vm.stopped == Some(true)))
     }
 }
 

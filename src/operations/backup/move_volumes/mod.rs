@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 
 use super::archive::ASSUMED_RATE;
 use super::create;
-use super::manifest::BrokerCopy;
 use super::volumes::{self, LONGEST_COPY, RESTART_OF_POD, Volumes};
 use crate::chart::ChartRef;
 use crate::context::Context;
@@ -28,6 +27,7 @@ use crate::operations::brokers::login::log_in;
 use crate::operations::brokers::offline::{self, Offline, PodFate};
 use crate::operations::brokers::volumes::{check_permission, old_claims_selector};
 use crate::profile::{Profile, Release};
+use crate::rabbitmq::backup::BrokerCopy;
 use crate::system::process::StdinPart;
 use crate::system::units::count;
 use crate::text::{Text, mqctl, text};

@@ -8,9 +8,10 @@ use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
-use crate::operations::backup::manifest::{BrokerCopy, Manifest, SCRATCH_FOLDER};
+use crate::operations::backup::manifest::{Manifest, SCRATCH_FOLDER};
 use crate::operations::backup::volumes::LONGEST_COPY;
 use crate::profile::Release;
+use crate::rabbitmq::backup::BrokerCopy;
 use crate::system::digest;
 use crate::system::process::StdinPart;
 

@@ -16,7 +16,7 @@ use crate::kube::{kubectl, objects};
 use crate::operations::backup::counts::Comparison;
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::Backup;
-use crate::rabbitmq::broker;
+use crate::rabbitmq::backup;
 use crate::rabbitmq::log::{events, trusted};
 use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
@@ -86,7 +86,7 @@ fn start(target: &Target, pod: &str, hosts: &str) -> Op {
 
 fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Result<()> {
     let target = &run.plan.target;
-    let mut answer = Ok(String::new());
+    let mut answer = Ok(());
 
     wait::poll(run, run.plan.timeout, || {
         if let Some(ended) = fetch_pods(run)?.iter().find(|pod| pod.status.phase != "Running") {
@@ -96,10 +96,11 @@ fn await_leaders(run: &Execution<'_>, manifest: &Manifest, size: usize) -> Resul
             bail!("the copy of `{name}` does not boot: {:.600}", one_line(&reasons));
         }
 
-        answer = broker::read(&run.run(manifest.await_leaders(target, size).command())?);
+        let call = backup::await_leaders(size);
+        answer = call.ask(&run.context.tools, target, &manifest.newest().pod)?.map(drop);
         Ok(Some(answer.is_ok()))
     })?;
-    answer.map(drop).map_err(|reason| timed_out(reason).into())
+    answer.map_err(|reason| timed_out(reason).into())
 }
 
 /// Does nothing if the counts have differed.

@@ -200,15 +200,12 @@ impl VerifyTlsLogin {
         let secret = TlsSecret::from_secret(&fetch_secret(run, &self.secret)?);
         let expected = secret.chain.first().map(|own| own.fingerprint.clone()).unwrap_or_default();
 
-        let logins: Vec<_> = self
-            .pods
-            .iter()
-            .map(|pod| tls_login::command(&run.plan.target, pod, &self.username))
-            .collect();
-        let replies = run.context.tools.run_all(&logins, run.secrets);
+        let login = tls_login::log_in(&self.username);
+        let answers =
+            login.ask_each(&run.context.tools, &run.plan.target, &self.pods, run.secrets)?;
 
-        for (pod, reply) in self.pods.iter().zip(replies) {
-            let reason = match tls_login::parse(&reply?) {
+        for (pod, answer) in answers {
+            let reason = match answer.unwrap_or_else(TlsLogin::Failed) {
                 TlsLogin::Accepted(shown) if shown == expected => continue,
                 TlsLogin::Accepted(_) => {
                     format!("the broker does not show the certificate in Secret `{}`", self.secret)

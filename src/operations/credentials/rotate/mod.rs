@@ -219,14 +219,9 @@ fn require_booted_broker(context: &Context, release: &Release, state: &ClusterSt
 
     let Release { profile, target, .. } = release;
     let no_secrets = SecretStore::default();
-    let queries = rabbitmq::StatusQuery::default().commands(
-        target,
-        state.running(),
-        &profile.credentials.username,
-        &no_secrets,
-    );
-    for reply in context.tools.run_all(&queries, &no_secrets) {
-        if rabbitmq::read(&reply?).is_ok_and(|status| status.running == Some(true)) {
+    let status = rabbitmq::StatusQuery::default().call(&profile.credentials.username, &no_secrets);
+    for (_, answer) in status.ask_each(&context.tools, target, state.running(), &no_secrets)? {
+        if answer.is_ok_and(|status| status.running == Some(true)) {
             return Ok(());
         }
     }

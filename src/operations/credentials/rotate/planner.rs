@@ -206,7 +206,7 @@ pub(crate) fn change_password(target: &Target, state: &ClusterState, user: &str)
     let detail = format!("changed through {pod}; open connections stay open");
     let step = Step::changes(format!("password of {user}"), detail)
         .done(format!("the brokers have the new password of {user}"));
-    (rabbitmq::change_password(user).op(target, &pod), step)
+    (rabbitmq::login::change_password(user, SecretKind::NextPassword).op(target, &pod), step)
 }
 
 /// Lets the broker in this pod take the new password before these steps first wait for a ready pod.
@@ -220,7 +220,8 @@ pub(crate) fn set_password_before_ready(steps: &mut [Step], release: &Release, p
         });
         let Some(position) = first_wait else { continue };
 
-        let change = rabbitmq::change_password(user).op(&release.target, pod);
+        let change = rabbitmq::login::change_password(user, SecretKind::NextPassword)
+            .op(&release.target, pod);
         step.actions.insert(position, Action::RepeatWhileBooting(change));
         step.impact = step.impact.max(Impact::Modifying);
         let note = format!("first sets the new password of {user}, which the pods have already");

@@ -1,7 +1,6 @@
 //! The last step of an installation or an upgrade, which compares the release with its profile by
 //! the same rules as `plan` and `status`.
 
-use std::iter::zip;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -17,7 +16,7 @@ use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::profile::Release;
-use crate::rabbitmq::{self, BrokerStatus, StatusQuery};
+use crate::rabbitmq::{BrokerStatus, StatusQuery};
 use crate::system::secret::SecretStore;
 use crate::text::Text;
 
@@ -123,17 +122,16 @@ fn ask_brokers(run: &Execution<'_>, release: &Release) -> Result<Vec<BrokerStatu
 
     // The login is tested already, so the query needs no password.
     let no_secrets = SecretStore::default();
-    let pods = names.pods.iter().map(String::as_str);
+
     let query = StatusQuery::default().comparing(profile.broker_settings());
-    let calls = query.commands(target, pods, &profile.credentials.username, &no_secrets);
+    let call = query.call(&profile.credentials.username, &no_secrets);
 
     let mut statuses = Err(String::new());
     wait::poll(run, ANSWER_LIMIT.min(run.plan.timeout), || {
-        let replies = run.context.tools.run_all(&calls, &no_secrets);
-        let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
-
-        statuses = zip(&names.pods, &replies)
-            .map(|(pod, reply)| match rabbitmq::read(reply) {
+        statuses = call
+            .ask_each(&run.context.tools, target, &names.pods, &no_secrets)?
+            .into_iter()
+            .map(|(pod, answer)| match answer {
                 Ok(status) if status.running == Some(true) => Ok(status),
                 Ok(_) => Err(format!("`{pod}` has not booted")),
                 Err(reason) => Err(format!("`{pod}` did not answer: {reason}")),

@@ -180,7 +180,7 @@ fn place_members(release: &Release, title: &str, misplaced: Option<usize>) -> St
     let placement = Placement::AllQueues;
 
     Step::changes(title, format!("{to_change}quorum queues and streams get one on each broker"))
-        .repeat(membership::place_members(target, &names.pods[0], profile.replicas, placement))
+        .repeat(membership::place_members(profile.replicas, placement).op(target, &names.pods[0]))
         .done(format!("queue members are on {}", count(profile.replicas, "broker")))
 }
 
@@ -190,7 +190,7 @@ fn add_missing_members(release: &Release) -> Step {
     let placement = Placement::QueuesWithTooFewMembers;
 
     Step::changes("add queue members", "to quorum queues and streams that have too few")
-        .repeat(membership::place_members(target, &names.pods[0], profile.replicas, placement))
+        .repeat(membership::place_members(profile.replicas, placement).op(target, &names.pods[0]))
         .done("no queue has too few members")
 }
 
@@ -311,7 +311,10 @@ impl ScaleInput<'_> {
                 .notes(notes)
                 .loses(lost.iter().map(|queue| Loss::Queue(queue.id())))
         };
-        Some(step.run(membership::leave(target, pod, peer, &lost)).done(format!("{pod} forgotten")))
+        Some(
+            step.run(membership::leave(peer, &lost).op(target, pod))
+                .done(format!("{pod} forgotten")),
+        )
     }
 
     fn classic_queues(&self, pod: &str) -> Vec<&Queue> {

@@ -7,15 +7,17 @@ use anyhow::Result;
 
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::DriftKind;
-use crate::engine::execution::Execution;
+use crate::engine::execution::{CONTINUE, Execution};
 use crate::engine::{Impact, Step, StepId, Task};
 use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::credentials::users::UserState;
 use crate::operations::credentials::user_passwords;
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::connections::{ClientFilter, may_restrict};
 use crate::rabbitmq::users::{
     self, ApplicationUser, ExistingUser, Passwords, UserReport, VhostPermission,
@@ -85,17 +87,26 @@ pub(crate) fn write_changed(
 
 /// Writes the users of applications, and fails with the problem that the broker reports.
 #[derive(Debug)]
-struct WriteUsers(Op);
+struct WriteUsers(Call<UserReport>);
 
 impl Task for WriteUsers {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.0.clone()]
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.0.op(target, &target.first_pod())]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let reply = run.run(self.0.command())?;
-        users::require_written(&run.plan.target, &reply)?;
-        Ok(())
+        let target = &run.plan.target;
+        let reply = run.run(&self.0.on(target, &target.first_pod()))?;
+        let report = self.0.read(&reply).map_err(|reason| {
+            Failure::new(kubectl::kind_of(&reply.stderr), reason).hint(CONTINUE)
+        })?;
+
+        match report.problem {
+            None => Ok(()),
+            Some(problem) => Err(Failure::new(ErrorKind::Mismatch, problem.message())
+                .hint(problem.hint(target))
+                .into()),
+        }
     }
 }
 
@@ -114,8 +125,9 @@ pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
     let list = names.join(", ");
     let detail =
         format!("{list}: no longer in `users`; closes their connections, keeps durable queues");
+    let target = &change.release.target;
     let step = Step::destroys(format!("delete {}", count(names.len(), "user")), detail)
-        .run(users::delete(&change.release.target, &names))
+        .run(users::delete(target, &names).op(target, &target.first_pod()))
         .done(format!("users deleted: {list}"));
     Some(step)
 }

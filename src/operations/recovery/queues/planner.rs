@@ -4,8 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
 use super::brokers;
 use super::check::WaitForQueueLeaders;
 use super::repair::{RepairQueues, VerifyQueues};
@@ -14,11 +12,10 @@ use crate::engine::health::VerifyHealth;
 use crate::engine::{Condition, ExpectedHealth, Impact, Loss, Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
-use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
-use crate::rabbitmq::queue_repair::Repair;
+use crate::rabbitmq::queue_repair::{Repair, RepairSubject};
 use crate::rabbitmq::queues::{ClusterQueues, QueueName, QueueState, QueueType};
 use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::system::units::named;
@@ -44,33 +41,30 @@ pub(super) struct Subjects {
     /// Their names for people, in backticks.
     names: Vec<String>,
     /// Their names for the broker.
-    keys: Vec<Value>,
+    keys: Vec<RepairSubject>,
     /// What the repair of their damaged files loses.
     pub(super) losses: BTreeSet<String>,
 }
 
 impl Subjects {
     fn announced_losses(&self, pod: &str) -> Vec<Loss> {
-        let loss = |key: &Value| {
-            if let Some(vhost) = key.as_str() {
-                return Some(Loss::VhostOnBroker { vhost: vhost.to_owned(), pod: pod.to_owned() });
-            }
-            let (vhost, name) = (key[0].as_str()?.to_owned(), key[1].as_str()?.to_owned());
-            Some(Loss::Queue(QueueName { vhost, name }))
+        let loss = |key: &RepairSubject| match key.clone() {
+            RepairSubject::Vhost(vhost) => Loss::VhostOnBroker { vhost, pod: pod.to_owned() },
+            RepairSubject::Queue(vhost, name) => Loss::Queue(QueueName { vhost, name }),
         };
-        self.keys.iter().filter_map(loss).collect()
+        self.keys.iter().map(loss).collect()
     }
 
-    pub(super) fn command(
+    pub(super) fn task(
         &self,
         repair: Repair,
         broker: &str,
         target: &Target,
         limit: Duration,
-    ) -> Op {
+    ) -> RepairQueues {
         // A lost broker has no pod that could run the command.
         let pod = if repair == Repair::Delete { target.first_pod() } else { pod_of(broker) };
-        repair.command(target, &pod, broker, &self.keys, limit)
+        RepairQueues { call: repair.call(broker, &self.keys).within(limit), pod }
     }
 }
 
@@ -106,8 +100,8 @@ pub fn repair_queues(
     let mut steps = Vec::new();
     for ((repair, broker), subjects) in repairs {
         let pod = pod_of(broker);
-        let op = subjects.command(repair, broker, &release.target, timeout);
-        let mut step = describe_repair(repair, &pod).action(RepairQueues(op));
+        let task = subjects.task(repair, broker, &release.target, timeout);
+        let mut step = describe_repair(repair, &pod).action(task);
         if repair.empties() || !subjects.losses.is_empty() {
             step = step.loses(subjects.announced_losses(&pod));
         }
@@ -167,8 +161,11 @@ impl QueueCheck {
         for answer in answers {
             for file in answer.serving.iter().flat_map(|serving| &serving.damaged_files) {
                 let (repair, key) = match &file.stream {
-                    Some(stream) => (Repair::RepairStreams, json!([file.vhost, stream])),
-                    None => (Repair::RepairStores, json!(file.vhost)),
+                    Some(stream) => (
+                        Repair::RepairStreams,
+                        RepairSubject::Queue(file.vhost.clone(), stream.clone()),
+                    ),
+                    None => (Repair::RepairStores, RepairSubject::Vhost(file.vhost.clone())),
                 };
                 let subjects = repairs.entry((repair, answer.node.as_str())).or_default();
                 if !subjects.keys.contains(&key) {
@@ -183,7 +180,7 @@ impl QueueCheck {
             for repair in [Repair::StartVhosts, Repair::EmptyVhosts] {
                 let subjects = repairs.entry((repair, stopped.broker.as_str())).or_default();
                 subjects.names.push(format!("`{}`", stopped.vhost));
-                subjects.keys.push(json!(stopped.vhost));
+                subjects.keys.push(RepairSubject::Vhost(stopped.vhost.clone()));
             }
         }
 
@@ -192,7 +189,10 @@ impl QueueCheck {
             for repair in repairs_of(fault) {
                 let subjects = repairs.entry(repair).or_default();
                 subjects.names.push(format!("`{}`", fault.queue));
-                subjects.keys.push(json!([fault.queue.vhost, fault.queue.name]));
+                subjects.keys.push(RepairSubject::Queue(
+                    fault.queue.vhost.clone(),
+                    fault.queue.name.clone(),
+                ));
             }
         }
 

@@ -15,7 +15,8 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
-use crate::rabbitmq::queue_repair::{self, Repair};
+use crate::rabbitmq::broker::Call;
+use crate::rabbitmq::queue_repair::{FailedRepair, Repair};
 use crate::rabbitmq::queues;
 use crate::system::units::named;
 
@@ -25,16 +26,19 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// Runs a repair of queues, and prints the queues for which it fails.
 #[derive(Debug)]
-pub(crate) struct RepairQueues(pub(crate) Op);
+pub(crate) struct RepairQueues {
+    pub(crate) call: Call<Vec<FailedRepair>>,
+    pub(crate) pod: String,
+}
 
 impl Task for RepairQueues {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.0.clone()]
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.call.op(target, &self.pod)]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let reply = run.require(self.0.command())?;
-        let failures = queue_repair::read(&reply).map_err(unknown_state)?;
+        let reply = run.require(&self.call.on(&run.plan.target, &self.pod))?;
+        let failures = self.call.read(&reply).map_err(unknown_state)?;
 
         let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for failed in failures {
@@ -104,7 +108,7 @@ impl RestoreMembers {
 
 impl Task for RestoreMembers {
     fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![Repair::Add.command(target, &target.first_pod(), "", &[], LIMIT)]
+        vec![Repair::Add.call("", &[]).within(LIMIT).op(target, &target.first_pod())]
     }
 
     /// Does not fail for what it cannot repair, because the check of the health follows.
@@ -124,7 +128,8 @@ impl Task for RestoreMembers {
             let mut repairs = self.check.repairs(&cluster, &answers);
             repairs.retain(|_, subjects| subjects.losses.is_empty());
             for ((repair, broker), subjects) in &repairs {
-                run.run(subjects.command(*repair, broker, target, *timeout).command())?;
+                let RepairQueues { call, pod } = subjects.task(*repair, broker, target, *timeout);
+                run.run(&call.on(target, &pod))?;
             }
             Ok(Some(repairs.is_empty()))
         })?;

@@ -1,0 +1,133 @@
+//! Counts the messages of each queue in the detail that a backup needs.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::broker::{Call, Function};
+use super::queues::{QueueName, QueueType};
+use crate::system::units::{count, named};
+
+/// Asks one broker about its whole cluster. The call fails if a queue doesn't answer.
+pub(crate) fn count_messages() -> Call<Census> {
+    Function::CountMessages.without_input().within(Duration::from_secs(300))
+}
+
+/// Times are in milliseconds by the brokers' clocks, and totals count from the brokers' start.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Census {
+    pub(crate) queues: Vec<CountedQueue>,
+    pub(crate) routes: BTreeMap<String, Route>,
+    pub(crate) time: u64,
+    pub(crate) uptime: u64,
+    pub(crate) delivered: u64,
+    /// The messages that have expired in queues without a dead-letter exchange.
+    pub(crate) discarded: u64,
+    /// For each broker, the folders of its members of quorum queues.
+    pub(crate) member_folders: Vec<(String, Vec<String>)>,
+}
+
+/// Where a dead-letter exchange and a routing key lead.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Route {
+    pub(crate) vhost: String,
+    pub(crate) targets: Vec<String>,
+    /// Each target gets every message. Otherwise the message decides, by its routing key or headers.
+    pub(crate) is_certain: bool,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts from the broker")]
+pub(crate) struct CountedQueue {
+    #[serde(flatten)]
+    pub(crate) id: QueueName,
+    #[serde(rename = "type")]
+    pub(crate) kind: QueueType,
+    #[serde(default)]
+    pub(crate) members: Vec<String>,
+    /// Changes if a quorum queue or a stream is deleted and declared again.
+    #[serde(default, skip_serializing)]
+    pub(crate) identity: String,
+    /// Zero in the backups of earlier versions, which have none of the optional fields either.
+    #[serde(default)]
+    pub(crate) counted_at: u64,
+
+    /// If dead letters were moving during the count, this is the lower reading.
+    pub(crate) messages: u64,
+    #[serde(default, skip_serializing)]
+    pub(crate) most_messages: u64,
+    pub(crate) transient: u64,
+    pub(crate) unacked: u64,
+
+    pub(crate) consumers: u64,
+    #[serde(default, skip_serializing)]
+    pub(crate) delivered: u64,
+    #[serde(default, skip_serializing)]
+    pub(crate) delivered_per_second: u64,
+    /// The most that consumers can have finished between this count and the stop of the broker.
+    #[serde(default)]
+    pub(crate) in_flight: u64,
+
+    /// The queue may end with its broker or with its consumers.
+    pub(crate) is_temporary: bool,
+    /// RabbitMQ deletes the queue when it has been unused for this long.
+    pub(crate) expires: Option<u64>,
+    /// Only for a quorum queue with `expires` and without consumers.
+    pub(crate) last_use: Option<u64>,
+    pub(crate) message_ttl: Option<u64>,
+    /// When the message at the head expires, by its own TTL or the queue's.
+    pub(crate) first_expiry: Option<u64>,
+    /// The queue is at its length limit.
+    #[serde(default, skip_serializing)]
+    pub(crate) is_full: bool,
+    /// A stream that deletes its oldest messages.
+    pub(crate) has_retention: bool,
+    #[serde(default)]
+    pub(crate) first_offset: u64,
+
+    /// The id of its dead-letter route.
+    pub(crate) route: Option<String>,
+    #[serde(default)]
+    pub(crate) is_at_most_once: bool,
+}
+
+impl CountedQueue {
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.identity == other.identity && self.members == other.members
+    }
+
+    /// The messages that outlive a restart for certain.
+    pub(crate) fn lasting(&self) -> u64 {
+        if self.is_temporary { 0 } else { self.messages.saturating_sub(self.transient) }
+    }
+
+    /// The higher reading.
+    pub(crate) fn most(&self) -> u64 {
+        self.messages.max(self.most_messages)
+    }
+
+    /// Whether a message that was in the queue at the count, or came right after, can have expired
+    /// by this time.
+    pub(crate) fn is_due_at(&self, time: u64) -> bool {
+        let by_ttl = self.message_ttl.map(|ttl| self.counted_at.saturating_add(ttl));
+        [self.first_expiry, by_ttl].into_iter().flatten().any(|expiry| expiry <= time)
+    }
+}
+
+impl Census {
+    /// What a restart loses, such as "120 messages in `thumbs`". `None` if it loses nothing.
+    pub(crate) fn fleeting(queues: &[CountedQueue]) -> Option<String> {
+        let fleeting = queues.iter().filter(|queue| queue.lasting() < queue.messages);
+        let messages: u64 = fleeting.clone().map(|queue| queue.messages - queue.lasting()).sum();
+        let names: Vec<String> = fleeting.map(|queue| queue.id.to_string()).collect();
+        (messages > 0).then(|| format!("{} in {}", count(messages, "message"), named(&names)))
+    }
+
+    pub(crate) fn by_name(&self) -> BTreeMap<&QueueName, &CountedQueue> {
+        self.queues.iter().map(|queue| (&queue.id, queue)).collect()
+    }
+}
