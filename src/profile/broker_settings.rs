@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::Profile;
 use crate::chart::ChartRef;
 use crate::rabbitmq::settings::BrokerSettings;
+use crate::system::conf::{self, ConfSetting};
 use crate::system::pattern::pattern;
 use crate::system::secret::detector::contains_secret;
 use crate::system::secret::references;
@@ -31,7 +32,8 @@ impl Profile {
                     && !is_or_refers_to_secret(text);
                 settings.advanced = is_literal.then(|| text.to_owned());
             } else if !CONDITION.is_match(text) {
-                settings.lines.extend(text.lines().filter_map(parse_line));
+                let lines = conf::settings(text).filter(is_well_formed);
+                settings.lines.extend(lines.map(|it| (it.key.to_owned(), it.value.to_owned())));
             }
         }
 
@@ -109,12 +111,8 @@ fn is_word_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_'
 }
 
-fn parse_line(line: &str) -> Option<(String, String)> {
-    let (key, value) = line.split_once('=')?;
-    let key = key.trim();
-    let value = value.trim();
-
-    let is_key =
-        key.starts_with(is_word_char) && key.chars().all(|c| is_word_char(c) || ".-\\".contains(c));
-    (is_key && !value.is_empty()).then(|| (key.to_owned(), value.to_owned()))
+fn is_well_formed(ConfSetting { key, value, .. }: &ConfSetting<'_>) -> bool {
+    key.starts_with(is_word_char)
+        && key.chars().all(|c| is_word_char(c) || ".-\\".contains(c))
+        && !value.is_empty()
 }

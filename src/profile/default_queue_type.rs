@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use super::{Profile, Warning};
 use crate::chart::ChartRef;
+use crate::system::conf;
 use crate::system::units::ParseError;
 
 /// The field of the profile, and the value of the built-in chart that it stands for.
@@ -46,9 +47,8 @@ impl FromStr for DefaultQueueType {
 
 /// The type that these lines of rabbitmq.conf set.
 pub(crate) fn in_configuration(lines: &str) -> Option<&str> {
-    let settings = lines.lines().filter_map(|line| line.split_once('='));
-    let (_, value) = settings.rev().find(|(key, _)| key.trim() == "default_queue_type")?;
-    value.split_whitespace().next()
+    let last = conf::settings(lines).filter(|it| it.key == "default_queue_type").last()?;
+    last.value.split_whitespace().next()
 }
 
 impl Profile {

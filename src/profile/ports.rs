@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 use super::exposure::ExposedPort;
 use super::listeners::{Listeners, has_number};
 use crate::chart::{ChartRef, ExternalChart};
+use crate::system::conf::{self, ConfSetting};
 use crate::system::erlang::without_comments;
 use crate::system::pattern::pattern;
 
@@ -64,9 +65,8 @@ pub(crate) fn closed(text: &str) -> Vec<PortSetting> {
 
 fn in_configuration(text: &str) -> Vec<PortSetting> {
     let mut settings: Vec<PortSetting> = Vec::new();
-    for (line, text) in text.lines().enumerate() {
-        let Some((setting, value)) = text.split_once('=') else { continue };
-        let setting = setting.trim().to_owned();
+    for ConfSetting { line, key, value } in conf::settings(text) {
+        let setting = key.to_owned();
         let value = value.split('#').next().unwrap_or_default().trim().to_owned();
         let Some(port) = replaced_port(&setting) else { continue };
 

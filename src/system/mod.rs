@@ -4,6 +4,7 @@ pub(crate) mod atomic_file;
 pub(crate) mod certificate;
 pub(crate) mod character_codes;
 pub(crate) mod clock;
+pub(crate) mod conf;
 pub(crate) mod digest;
 pub(crate) mod erlang;
 pub(crate) mod git;

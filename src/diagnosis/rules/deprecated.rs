@@ -18,6 +18,7 @@ use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::log::events;
 use crate::rabbitmq::versions::Series;
+use crate::system::conf;
 use crate::system::pattern::pattern;
 use crate::text::Text;
 
@@ -191,7 +192,7 @@ fn set_permits<'a>(
 
     let mut configuration = Vec::new();
     for line in existing.unwrap_or_default().lines() {
-        let key = line.split('=').next().unwrap_or_default().trim();
+        let key = conf::setting(line).map_or("", |setting| setting.key);
         if !keys.iter().any(|changed| changed == key) {
             configuration.push(line.to_owned());
         }

@@ -11,6 +11,7 @@ use crate::kube::objects::pod::{PodSpec, Volume};
 use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
 use crate::profile::Profile;
+use crate::system::conf::{self, ConfSetting};
 use crate::system::process::CommandSpec;
 use crate::system::secret::{self, Secret, SecretKind, SecretStore};
 use crate::system::units::is_dns_name;
@@ -146,10 +147,9 @@ pub(crate) fn settings_in_files(pod: &PodSpec, objects: &[Value]) -> BTreeMap<St
 
     let mut settings = BTreeMap::new();
     for (_, text) in files {
-        for (key, value) in text.reveal().lines().filter_map(|line| line.split_once('=')) {
-            let value =
-                Secret::new(value.trim().trim_matches('\'')).filter(|_| !value.contains("$("));
-            settings.extend(value.map(|value| (key.trim().to_owned(), value)));
+        for ConfSetting { key, value, .. } in conf::settings(text.reveal()) {
+            let value = Secret::new(value.trim_matches('\'')).filter(|_| !value.contains("$("));
+            settings.extend(value.map(|value| (key.to_owned(), value)));
         }
     }
     settings

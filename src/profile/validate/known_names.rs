@@ -11,6 +11,7 @@ use crate::profile::errors::Diagnostics;
 use crate::profile::{Image, Profile, Warning};
 use crate::rabbitmq::versions::{NEWEST, Series};
 use crate::rabbitmq::wal;
+use crate::system::conf;
 use crate::system::yaml::sanitize;
 
 /// The keys of rabbitmq.conf, one in each line. `*` stands for a part that the user chooses.
@@ -38,7 +39,7 @@ pub(super) fn plugin_mistake(name: &str) -> Option<String> {
 /// a secret.
 pub(super) fn check_configuration(text: &str, errors: &mut Diagnostics) {
     for line in setting_lines(text) {
-        if !line.contains('=') {
+        if conf::setting(line).is_none() {
             errors.at_line(&["configuration"], line, "expected `KEY = VALUE`, as in rabbitmq.conf");
         } else if let Some(meant) = unknown_key(line).and_then(intended_key) {
             let message = format!("unknown setting; did you mean `{}`?", sanitize(&meant));
@@ -119,7 +120,7 @@ fn setting_lines(text: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the key of a line if RabbitMQ does not have it.
 fn unknown_key(line: &str) -> Option<&str> {
-    let key = line.split_once('=')?.0.trim();
+    let key = conf::setting(line)?.key;
 
     // A backslash makes a dot part of a name, as in `default_users.a\.b.tags`.
     if key.contains('\\') || keys_like(key).any(|known| known == key) {

@@ -7,8 +7,8 @@ use super::settings::Refused;
 use crate::chart::ChartRef;
 use crate::system::secret::in_values::{Spot, at, spots};
 use crate::system::secret::placeholder;
-use crate::system::units;
 use crate::system::yaml::walk;
+use crate::system::{conf, units};
 
 /// Returns all secrets that are not in `contradictions` yet, and all references that another
 /// program was meant to replace.
@@ -67,9 +67,9 @@ fn fix(values: &Value, spot: &Spot, chart: &ChartRef) -> String {
     }
 
     let text = at(values, &spot.path).and_then(Value::as_str).unwrap_or_default();
-    let setting = spot.line.and_then(|line| text.lines().nth(line)?.split('=').next());
+    let setting = spot.line.and_then(|line| conf::setting(text.lines().nth(line)?));
     let is_erlang_term = text.trim_start().starts_with('[');
-    match (setting.map(str::trim), variables) {
+    match (setting.map(|setting| setting.key), variables) {
         (Some(key), Some(list)) => {
             format!("write `{key} = $(NAME)`, and under `values.{list}` `{{name: NAME, {FROM}}}`")
         }

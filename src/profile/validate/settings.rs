@@ -8,6 +8,7 @@ use crate::chart::{ChartRef, builtin_variables};
 use crate::profile::ports;
 use crate::profile::shortcuts::Shortcut;
 use crate::rabbitmq::well_known_passwords::DEFAULTS as WELL_KNOWN_PASSWORDS;
+use crate::system::conf::{self, ConfSetting};
 use crate::system::erlang::{terms, without_comments};
 use crate::system::secret::references::is_reference;
 
@@ -68,22 +69,11 @@ pub(super) fn contradictions(
 
 /// Whether a text turns on the PROXY protocol of a listener.
 pub(super) fn wants_proxy_protocol(text: &str) -> bool {
-    let in_configuration = text
-        .lines()
-        .filter_map(parse_setting)
-        .any(|(key, value)| key.ends_with("proxy_protocol") && value == "true");
+    let in_configuration =
+        conf::settings(text).any(|it| it.key.ends_with("proxy_protocol") && it.value == "true");
     in_configuration
         || terms(&without_comments(text))
             .any(|(key, value, _)| key == "proxy_protocol" && value == "true")
-}
-
-/// Splits a line `KEY = VALUE`, unless it is a comment.
-fn parse_setting(line: &str) -> Option<(&str, &str)> {
-    if line.trim().starts_with('#') {
-        return None;
-    }
-    let (key, value) = line.split_once('=')?;
-    Some((key.trim(), value.trim()))
 }
 
 /// The value of a setting among arguments of the Erlang VM, such as `name` in
@@ -179,13 +169,12 @@ impl Search<'_> {
         let has_lines = text.trim().contains('\n');
         self.refuse(None, name, self.variable_problem(name, text));
 
-        for (index, line) in text.lines().enumerate() {
-            let Some((key, value)) = parse_setting(line) else { continue };
+        for ConfSetting { line, key, value } in conf::settings(text) {
             let key = key.trim_start_matches("export ");
             let problem = self
                 .setting_problem(key, value)
                 .or_else(|| self.variable_problem(key, value.trim_matches(['"', '\''])));
-            self.refuse(has_lines.then_some(index), key, problem);
+            self.refuse(has_lines.then_some(line), key, problem);
         }
 
         let code = without_comments(text);

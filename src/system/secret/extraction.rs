@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 use super::in_values::{Spot, at, at_mut, spots_with_known};
 use super::references::{SecretValues, is_reference, reference};
 use super::{Secret, SecretKind, SecretStore};
+use crate::system::conf::{self, ConfSetting};
 
 /// The settings and variables that set the password of the first user.
 const FIRST_PASSWORD: [&str; 3] = ["default_pass", "RABBITMQ_DEFAULT_PASS", "RABBITMQ_PASSWORD"];
@@ -69,10 +70,11 @@ impl Extraction<'_> {
 
     /// Keeps the key and the blanks of the line, so that the chart renders the same text.
     fn replace_setting(&mut self, line: &str, spot: &Spot) -> String {
-        match line.split_once('=') {
-            Some((key, rest)) if !rest.trim().is_empty() => {
-                let stored = self.store(rest.trim(), spot, Some(key.trim()));
-                format!("{key}={}", rest.replacen(rest.trim(), &stored, 1))
+        match conf::setting(line) {
+            Some(ConfSetting { key, value, .. }) if !value.is_empty() => {
+                let stored = self.store(value, spot, Some(key));
+                let end = line.trim_end().len();
+                [&line[..end - value.len()], stored.as_str(), &line[end..]].concat()
             }
             _ => self.store(line, spot, None),
         }

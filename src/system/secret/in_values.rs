@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 use super::detector::{contains_secret, is_harmless, names_secret, refers};
 use super::placeholder::{TEMPLATE_ACTION, without_expressions};
 use super::{Secret, SecretKind, SecretStore};
+use crate::system::conf;
 
 /// The text that replaces a secret in all output.
 pub(crate) const MASK: &str = "(masked)";
@@ -230,8 +231,7 @@ pub(crate) fn is_conf(text: &str) -> bool {
 }
 
 fn is_setting(line: &str) -> bool {
-    let Some((key, _)) = line.split_once('=') else { return false };
-    let key = key.trim();
+    let key = conf::setting(line).map_or("", |setting| setting.key);
     !key.is_empty() && key.chars().all(|c| c.is_alphanumeric() || "._-$:/[]".contains(c))
 }
 

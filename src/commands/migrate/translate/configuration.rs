@@ -5,6 +5,7 @@ use std::mem;
 use serde_json::{Value, json};
 
 use super::{TEMPLATE, Translator, items, keys, refusal, table, text, tls};
+use crate::system::conf::{self, ConfSetting};
 
 /// Folders that the new brokers have without an extra volume.
 const OWN_FOLDERS: [&str; 6] =
@@ -26,13 +27,11 @@ impl Translator<'_> {
             return self.leave(from, TEMPLATE);
         }
 
-        for line in content.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
-            let Some((key, value)) = line.split_once('=') else { continue };
-            let key = key.trim();
+        for ConfSetting { key, value, .. } in conf::settings(&content) {
             if key.ends_with("load_definitions") || key.starts_with("definitions.") {
                 self.leave(key, table::DEFINITIONS);
             } else if key != "default_user" && !key.starts_with("cluster_formation.") {
-                self.set_line(key, value.trim());
+                self.set_line(key, value);
             }
         }
     }
