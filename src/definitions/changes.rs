@@ -17,6 +17,9 @@ use crate::system::secret::detector::contains_secret;
 pub(crate) struct Change {
     #[serde(rename = "change")]
     pub(crate) kind: ChangeKind,
+    /// The key of the entry's kind in a definitions file, such as `queues`.
+    #[serde(skip)]
+    pub(super) list: &'static str,
     /// The kind and the name of the entry, such as ``queue `/ orders` ``.
     pub(crate) object: String,
     /// One text for each field that differs.
@@ -49,12 +52,18 @@ impl Change {
             let shown = if contains_secret(&arguments) { "(hidden)" } else { &arguments };
             fields.push(format!("arguments {shown}"));
         }
-        Self { kind: ChangeKind::Removed, object: entry.description.clone(), fields }
+        Self {
+            kind: ChangeKind::Removed,
+            list: entry.kind,
+            object: entry.description.clone(),
+            fields,
+        }
     }
 
     pub(super) fn between(kind: &Kind, old: &Value, new: &Value) -> Self {
         Self {
             kind: ChangeKind::Changed,
+            list: kind.key,
             object: kind.describe(new),
             fields: changed_fields(kind, old, new),
         }

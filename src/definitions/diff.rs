@@ -171,7 +171,7 @@ impl DefinitionsDiff {
     }
 
     pub(crate) fn adds_queues(&self) -> bool {
-        self.added.iter().any(|change| change.object.starts_with("queue "))
+        self.added.iter().any(|change| change.list == "queues")
     }
 
     /// Returns the existing queues and exchanges that differ from the file.
@@ -252,9 +252,7 @@ impl DefinitionsDiff {
 
 /// Whether the change is that of a user or a permission.
 fn is_access(change: &Change) -> bool {
-    KINDS
-        .iter()
-        .any(|kind| kind.grants_access() && change.object.starts_with(&format!("{} `", kind.word)))
+    KINDS.iter().any(|kind| kind.grants_access() && kind.key == change.list)
 }
 
 fn objects(changes: &[Change]) -> Vec<String> {

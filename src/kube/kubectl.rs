@@ -350,7 +350,9 @@ pub(crate) fn delete_any(target: &Target, objects: &[ObjectName]) -> Op {
 
     let mut args = vec!["delete", "--ignore-not-found", "--wait=true", "--timeout", "2m"];
     args.extend(names.iter().map(String::as_str));
-    Op::on_objects(call(target, &args), &["delete"], &kinds).with_timeout(Duration::from_secs(150))
+    Op::on_objects(call(target, &args), &["delete"], &kinds)
+        .deleting(objects.to_vec())
+        .with_timeout(Duration::from_secs(150))
 }
 
 // Programs and ports in pods

@@ -19,6 +19,8 @@ pub struct Op {
     effect: Effect,
     stopped: StoppedPods,
     affected: Vec<Affected>,
+    /// The objects that the command deletes by name.
+    deleted: Vec<ObjectName>,
 }
 
 /// The pods whose brokers an operation stops, for good or for a restart.
@@ -76,6 +78,7 @@ impl Op {
             effect,
             stopped: StoppedPods::Named(Vec::new()),
             affected: Vec::new(),
+            deleted: Vec::new(),
         }
     }
 
@@ -151,6 +154,12 @@ impl Op {
         self
     }
 
+    /// States that the command deletes these objects, and has each as an argument.
+    #[must_use]
+    pub(crate) fn deleting(self, deleted: Vec<ObjectName>) -> Self {
+        Self { deleted, ..self }
+    }
+
     pub(crate) fn affected(&self) -> &[Affected] {
         &self.affected
     }
@@ -158,20 +167,20 @@ impl Op {
     /// Takes the matching objects out of a deletion, and returns them. Other operations stay as they
     /// are.
     pub(crate) fn spare(&mut self, matches: impl Fn(&Affected) -> bool) -> Vec<ObjectName> {
-        if self.command.subcommand.as_deref() != Some("delete") {
+        if self.deleted.is_empty() {
             return Vec::new();
         }
 
         let spared = self.affected.extract_if(.., |affected| matches(affected));
         let spared: Vec<ObjectName> = spared.map(|affected| affected.object).collect();
+        self.deleted.retain(|object| !spared.contains(object));
         self.command.args.retain(|arg| spared.iter().all(|object| object.to_string() != *arg));
         spared
     }
 
     /// Whether a deletion still names an object, such as `pod/prodmq-0`, after [`Self::spare`].
     pub(crate) fn names_objects(&self) -> bool {
-        let mut operands = self.command.args.iter().rev().take_while(|arg| *arg != "delete");
-        operands.any(|arg| arg.contains('/'))
+        !self.deleted.is_empty()
     }
 
     pub(crate) fn stops(&self, pod: &str) -> bool {

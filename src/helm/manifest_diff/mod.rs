@@ -50,6 +50,11 @@ const CHECKSUM: &str = ".annotations.checksum/";
 pub struct ObjectChange {
     /// Kind and name, such as `StatefulSet/prodmq`.
     pub object: String,
+    /// The two parts of `object`. Both are empty if it is masked.
+    #[serde(skip)]
+    pub kind: String,
+    #[serde(skip)]
+    pub name: String,
     pub what: ChangeKind,
     /// The changed fields; empty if the object is created or removed.
     pub fields: Vec<FieldChange>,
@@ -202,6 +207,8 @@ impl ManifestDiff {
             let shown = public.objects.iter().find(|shown| shown.object == change.object);
             if shown.is_none() && change.what == ChangeKind::Created {
                 MASK.clone_into(&mut change.object);
+                change.kind.clear();
+                change.name.clear();
             }
 
             let shown_fields = shown.map_or(&[][..], |shown| &shown.fields);
@@ -221,7 +228,13 @@ impl ManifestDiff {
     }
 
     fn push(&mut self, object: &Value, what: ChangeKind, fields: Vec<FieldChange>) {
-        self.objects.push(ObjectChange { object: object_name(object), what, fields });
+        self.objects.push(ObjectChange {
+            object: object_name(object),
+            kind: kind(object).to_owned(),
+            name: objects::name(object).to_owned(),
+            what,
+            fields,
+        });
     }
 
     fn compare(&mut self, before: &Value, after: &Value) {

@@ -44,11 +44,12 @@ fn delete_pods_with(target: &Target, pods: &[impl AsRef<str>], grace: Grace, wai
         Grace::Short => &["--grace-period", "10"],
         Grace::Forced => &["--force", "--grace-period", "0"],
     };
-    let names: Vec<String> = pods.iter().map(|pod| format!("pod/{}", pod.as_ref())).collect();
+    let objects: Vec<_> = pods.iter().map(|pod| Kind::Pod.named(pod.as_ref())).collect();
+    let names: Vec<String> = objects.iter().map(ToString::to_string).collect();
 
     let mut args = [&["delete", "--ignore-not-found"], grace, wait].concat();
     args.extend(names.iter().map(String::as_str));
-    Op::on_objects(call(target, &args), &["delete"], &[Kind::Pod]).stopping(pods)
+    Op::on_objects(call(target, &args), &["delete"], &[Kind::Pod]).deleting(objects).stopping(pods)
 }
 
 /// Deletes the StatefulSet, but leaves its pods and volume claims, whatever its retention policy

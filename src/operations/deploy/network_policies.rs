@@ -22,9 +22,11 @@ pub(super) fn require_no_other(
     change: &ReleaseChange<'_>,
     preview: &UpgradePreview,
 ) -> Result<()> {
-    let adds_policy = preview.changes.objects.iter().any(|changed| {
-        changed.what == ChangeKind::Created && changed.object.starts_with("NetworkPolicy/")
-    });
+    let adds_policy = preview
+        .changes
+        .objects
+        .iter()
+        .any(|changed| changed.what == ChangeKind::Created && changed.kind == "NetworkPolicy");
     if !adds_policy || !has_default_policy(&change.release.profile) {
         return Ok(());
     }

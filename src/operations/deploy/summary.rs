@@ -41,7 +41,7 @@ fn describe_changes(diff: &ManifestDiff) -> String {
             others.push((&object.object, ""));
         }
 
-        let is_stateful_set = object.object.starts_with("StatefulSet/");
+        let is_stateful_set = object.kind == "StatefulSet";
         for field in object.fields.iter().filter(|field| !object_changes::is_version_label(field)) {
             match describe_main_field(field) {
                 Some(part) if is_stateful_set => {

@@ -167,7 +167,7 @@ fn checked_upgrade(
 
 /// Returns whether only data, environment variables or the checksums of them differ.
 fn may_be_the_password(change: &ObjectChange) -> bool {
-    let holds_data = ["Secret/", "ConfigMap/"].iter().any(|kind| change.object.starts_with(kind));
+    let holds_data = matches!(change.kind.as_str(), "Secret" | "ConfigMap");
     let only_follows_data = change
         .fields
         .iter()

@@ -65,13 +65,13 @@ fn changed_objects<'a>(change: &'a ReleaseChange<'_>) -> Vec<&'a str> {
 }
 
 fn changes_what_pod_reads(change: &ObjectChange, pod: &PodSpec) -> bool {
-    let (uses, name) = match change.object.split_once('/') {
-        Some(("ConfigMap", name)) => (pod.config_map_uses(), name),
-        Some(("Secret", name)) => (pod.secret_uses(), name),
+    let uses = match change.kind.as_str() {
+        "ConfigMap" => pod.config_map_uses(),
+        "Secret" => pod.secret_uses(),
         _ => return false,
     };
 
-    uses.iter().filter(|used| used.secret == name).any(|used| match change.what {
+    uses.iter().filter(|used| used.secret == change.name).any(|used| match change.what {
         ChangeKind::Changed => changes_content(change, used.key),
         // A pod cannot have started without a required object, and would not start again without
         // it.

@@ -73,7 +73,7 @@ fn immutable_changes(changes: &ManifestDiff) -> impl Iterator<Item = &FieldChang
     changes
         .objects
         .iter()
-        .filter(|change| change.object.starts_with("StatefulSet/"))
+        .filter(|change| change.kind == "StatefulSet")
         .flat_map(|change| &change.fields)
         .filter(|field| changes.immutable.iter().any(|path| field.path.starts_with(path.as_str())))
 }

@@ -26,8 +26,8 @@ pub(crate) fn deleted_while_in_use(changes: &[ObjectChange], state: &ClusterStat
 
     changes
         .iter()
-        .filter(|change| change.what == ChangeKind::Removed)
-        .filter_map(|change| change.object.strip_prefix("Secret/"))
+        .filter(|change| change.what == ChangeKind::Removed && change.kind == "Secret")
+        .map(|change| change.name.as_str())
         .filter(|secret| pod.uses_secret(secret))
         .map(str::to_owned)
         .collect()
