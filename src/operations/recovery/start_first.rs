@@ -14,7 +14,7 @@ use crate::kube::{kubectl, recovery};
 use crate::live::state::pod::FORCE_BOOT_MARKER;
 use crate::operations::brokers::{roll, statefulset};
 use crate::profile::Profile;
-use crate::rabbitmq::broker::Function;
+use crate::rabbitmq::membership;
 
 const ENTRY_POINT: &str = include_str!("entry_point.sh");
 
@@ -82,7 +82,7 @@ impl Recovery<'_> {
         let detail = "without a restart, when it waits for its peers: it loads its own copy";
         Step::new(impact, format!("release {pod}"), detail)
             .wait(Condition::WaitingForPeers(self.details.first.clone()))
-            .run(Function::ForceLoad.without_input().op(self.target, pod))
+            .run(membership::force_load().op(self.target, pod))
             .done(format!("{pod} released"))
     }
 

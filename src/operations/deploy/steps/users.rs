@@ -7,7 +7,7 @@ use anyhow::Result;
 
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::DriftKind;
-use crate::engine::execution::Execution;
+use crate::engine::execution::{Execution, CONTINUE};
 use crate::engine::{Impact, Step, Task};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -17,11 +17,11 @@ use crate::operations::credentials::user_passwords;
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::connections::{ClientFilter, may_restrict};
-use crate::rabbitmq::users::{
-    self, ApplicationUser, ExistingUser, Passwords, UserReport, VhostPermission,
-};
+use crate::rabbitmq::users::{self, ApplicationUser, ExistingUser, Passwords, UserReport, VhostPermission};
 use crate::system::units::count;
 use crate::text::Text;
+use crate::kube::kubectl;
+use crate::rabbitmq::broker::Call;
 
 /// The steps that store the generated passwords, and then write the users.
 pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
@@ -82,17 +82,26 @@ pub(crate) fn write_changed(
 
 /// Writes the users of applications, and fails with the problem that the broker reports.
 #[derive(Debug)]
-struct WriteUsers(Op);
+struct WriteUsers(Call<UserReport>);
 
 impl Task for WriteUsers {
-    fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
-        vec![self.0.clone()]
+    fn ops(&self, target: &Target, _: &ResourceNames) -> Vec<Op> {
+        vec![self.0.op(target, &target.first_pod())]
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        let reply = run.run(self.0.command())?;
-        users::require_written(&run.plan.target, &reply)?;
-        Ok(())
+        let target = &run.plan.target;
+        let reply = run.run(&self.0.on(target, &target.first_pod()))?;
+        let report = self.0.read(&reply).map_err(|reason| {
+            Failure::new(kubectl::kind_of(&reply.stderr), reason).hint(CONTINUE)
+        })?;
+
+        match report.problem {
+            None => Ok(()),
+            Some(problem) => Err(Failure::new(ErrorKind::Mismatch, problem.message())
+                .hint(problem.hint(target))
+                .into()),
+        }
     }
 }
 
@@ -111,8 +120,9 @@ pub(crate) fn delete(change: &ReleaseChange<'_>) -> Option<Step> {
     let list = names.join(", ");
     let detail =
         format!("{list}: no longer in `users`; closes their connections, keeps durable queues");
+    let target = &change.release.target;
     let step = Step::destroys(format!("delete {}", count(names.len(), "user")), detail)
-        .run(users::delete(&change.release.target, &names))
+        .run(users::delete(target, &names).op(target, &target.first_pod()))
         .done(format!("users deleted: {list}"));
     Some(step)
 }
