@@ -1,4 +1,5 @@
-//! Help pages as snapshot files, and tests of their examples.
+//! Rules for every help page. `docs/reference/commands.md` is generated from the pages, and pins
+//! their text.
 
 use clap::{Command, Parser as _};
 use mqctl::app::Cli;
@@ -25,22 +26,6 @@ pub fn page(path: &[String], flag: &str) -> String {
     let run = World::new().run(&words).assert_exit(0);
     assert!(run.stderr.is_empty() && run.calls.is_empty(), "{run}");
     run.stdout
-}
-
-#[test]
-fn help_pages_match_the_snapshots() {
-    let mut settings = insta::Settings::clone_current();
-    settings.set_prepend_module_to_snapshot(false);
-    settings.set_omit_expression(true);
-    settings.bind(|| {
-        for path in pages(&mqctl::app::command(), &[]) {
-            for (flag, kind) in [("-h", "short"), ("--help", "long")] {
-                let name =
-                    [&["mqctl".to_owned()][..], &path, &[kind.to_owned()]].concat().join("-");
-                insta::assert_snapshot!(name, page(&path, flag));
-            }
-        }
-    });
 }
 
 #[test]

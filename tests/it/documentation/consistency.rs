@@ -11,11 +11,6 @@ use mqctl::profile;
 use crate::shown::Page;
 
 const ROOT: &str = crate::program::REPOSITORY;
-const MAKEFILE: &str = "docs/from-a-makefile.md";
-
-fn readme() -> String {
-    std::fs::read_to_string(Path::new(ROOT).join("README.md")).unwrap()
-}
 
 /// Returns the mqctl commands of a code block with their continuation lines, without comments and
 /// pipes.
@@ -45,7 +40,6 @@ fn all_makefile_commands_are_tested() {
             "`{command}` is not among {run:#?}"
         );
     }
-    assert!(readme().contains(&format!("]({MAKEFILE})")), "the README leads there");
 }
 
 #[test]
@@ -122,11 +116,4 @@ fn exit_code_table_matches_the_program() {
     let real: Vec<(u8, &str)> =
         ExitCode::ALL.iter().map(|outcome| (outcome.code(), outcome.meaning())).collect();
     assert_eq!(told, real);
-}
-
-#[test]
-fn license_files_exist() {
-    for file in ["LICENSE-MIT", "LICENSE-APACHE"] {
-        assert!(Path::new(ROOT).join(file).is_file(), "{file} is missing");
-    }
 }

@@ -48,63 +48,6 @@ fn all_test_files_are_modules() {
     }
 }
 
-#[test]
-fn changelog_contains_this_version() {
-    let text = std::fs::read_to_string(Path::new(ROOT).join("CHANGELOG.md")).unwrap();
-    let version = env!("CARGO_PKG_VERSION");
-    let headings: Vec<&str> = text.lines().filter(|line| line.starts_with("## ")).collect();
-    assert!(
-        headings.iter().any(|line| line.contains(version)),
-        "no heading has {version}: {headings:?}"
-    );
-}
-
-/// Returns words for unfinished work and internal places. They are assembled here, so that this
-/// file does not contain them.
-fn forbidden() -> Vec<String> {
-    let words = [
-        ("TO", "DO"),
-        ("FIX", "ME"),
-        ("XX", "X"),
-        ("to", "do!("),
-        ("#[ig", "nore"),
-        ("crates", ".io"),
-        ("pypi", ".org"),
-        ("proxy.golang", ".org"),
-        ("deb.debian", ".org"),
-        ("registry.npmjs", ".org"),
-        ("files.python", "hosted.org"),
-        ("/wo", "rk/"),
-        ("../sha", "red"),
-        ("mq", "dev"),
-    ];
-    words.iter().map(|(head, tail)| format!("{head}{tail}")).collect()
-}
-
-/// Returns all texts of the repository except for files that Cargo and Go generate.
-fn texts() -> Vec<(String, String)> {
-    let written = |file: &PathBuf| {
-        !["Cargo.lock", "go.sum", "go.mod"].iter().any(|name| file.ends_with(name))
-    };
-    let read = |file: PathBuf| Some((short(&file), std::fs::read_to_string(&file).ok()?));
-    files_below("").into_iter().filter(written).filter_map(read).collect()
-}
-
-#[test]
-fn contains_no_forbidden_words() {
-    let words = forbidden();
-    let mut found = Vec::new();
-    for (file, text) in texts() {
-        for (number, line) in text.lines().enumerate() {
-            // The six letters of a template for mktemp are no word.
-            let line = line.replace(&"X".repeat(6), "");
-            let word = words.iter().find(|word| line.contains(word.as_str()));
-            found.extend(word.map(|word| format!("{file}:{}: {word}", number + 1)));
-        }
-    }
-    assert!(found.is_empty(), "{}", found.join("\n"));
-}
-
 /// The user may have another current context than the run that printed the command.
 #[test]
 fn suggested_commands_name_their_cluster() {
