@@ -1,7 +1,7 @@
 //! The environment of one run: a home folder, a working folder, and fake versions of helm and
 //! kubectl with a small cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
@@ -278,17 +278,23 @@ impl World {
     }
 
     /// Kills a command before and after each of its changes, each time in a new world, and then
-    /// calls `check`.
+    /// calls `check`. If nothing is written between two changes, their shared state is checked once.
     pub fn after_each_kill(new: impl Fn() -> Self, args: &[&str], check: impl Fn(&Self)) {
         let changes = new().run(args).assert_exit(0).plan_changes().len();
         assert!(changes > 0, "{args:?} changes nothing");
 
+        let mut seen = BTreeSet::new();
         for change in 0..changes {
-            for moment in ["kill/before", "kill/after"] {
+            for (moment, done) in [("kill/before", change), ("kill/after", change + 1)] {
                 let world = new();
                 let killed = world.run_killed(moment, &change.to_string(), args);
                 println!("{moment} {}", killed.plan_changes().last().unwrap());
-                check(&world);
+
+                let calls = killed.calls.iter().chain(&killed.journal_calls);
+                let bookkeeping = calls.filter(|call| !call.is_read() && !call.is_change()).count();
+                if seen.insert((done, bookkeeping, killed.wrote)) {
+                    check(&world);
+                }
             }
         }
     }
