@@ -39,8 +39,6 @@ mod operator;
 mod pipelines;
 #[path = "../program.rs"]
 mod program;
-#[path = "../examples/scripts.rs"]
-mod scripts;
 #[path = "../examples/shown.rs"]
 mod shown;
 mod upgrade;

@@ -52,7 +52,5 @@ mod upgrade;
 mod canaries;
 #[path = "../program.rs"]
 mod program;
-#[path = "../examples/scripts.rs"]
-mod scripts;
 #[path = "../examples/shown.rs"]
 mod shown;

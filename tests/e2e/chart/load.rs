@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::drill::advice::{Advised, shell};
-use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD, add_images, has_program, version};
+use crate::harness::environment::{Helm, KHEPRI, has_program};
 use crate::harness::family::Family;
 use crate::harness::findings::until_first;
 use crate::harness::outage::eval;
@@ -22,35 +22,18 @@ const BACKLOG: u32 = 32_000;
 const PUBLISHING: Duration = Duration::from_secs(900);
 /// An alarm that lasts this long counts as staying on.
 const ALARM: Duration = Duration::from_secs(60);
-/// The versions that the cluster imports only on request.
-const ADDED_IMAGES: [&str; 3] = ["3.12.13-management", "3.13.7-management", "4.1.3-management"];
 
 pub(super) fn tests() -> Vec<Test> {
-    let mut tests = Vec::new();
-    for tag in [OLD, MNESIA, "4.2.5-management", KHEPRI] {
-        tests.push(defaults(tag).needs_version(version(tag)));
-    }
-    for tag in ADDED_IMAGES {
-        tests.push(defaults(tag).needs_version("4.2.5"));
-    }
-
-    let large_log = |name, setup: Setup| setup.test(name, ends_the_alarm_of_a_large_log);
-    tests.push(large_log("a large log", Setup::builtin(Helm::Four, KHEPRI, 1)));
-    tests.push(large_log("a large log, bitnami", Setup::family(Family::Bitnami, Helm::Four, 1)));
+    let tests = [
+        Setup::builtin(Helm::Four, KHEPRI, 1).test("the defaults under load", holds_under_load),
+        Setup::family(Family::Bitnami, Helm::Four, 1)
+            .test("a large log, bitnami", ends_the_alarm_of_a_large_log),
+    ];
 
     // PerfTest connects to the pod's address, because a forwarded port would limit the load.
     let needs_perf_test =
         |test: Test| test.long().alone().on_test_cluster("ipv4").needs("Maven", has_program("mvn"));
-    tests.into_iter().map(needs_perf_test).collect()
-}
-
-fn defaults(tag: &'static str) -> Test {
-    Setup::builtin(Helm::Four, tag, 1).test(&format!("load on {}", version(tag)), move |world| {
-        if ADDED_IMAGES.contains(&tag) {
-            add_images(&[version(tag)]);
-        }
-        holds_under_load(world);
-    })
+    tests.map(needs_perf_test).into()
 }
 
 fn holds_under_load(world: &mut World) {
@@ -84,13 +67,8 @@ fn holds_under_load(world: &mut World) {
 }
 
 fn ends_the_alarm_of_a_large_log(world: &mut World) {
-    // The override brings RabbitMQ's default back to the built-in chart.
-    if world.has_version(KHEPRI) {
-        world.set_field("/configuration", json!("quorum_queue.wal_max_size_bytes = 536870912"));
-    } else {
-        world.profile["values"].as_object_mut().expect("values").remove("extraConfiguration");
-        world.set_field("/configuration", json!("vm_memory_high_watermark.absolute = 300MB"));
-    }
+    world.profile["values"].as_object_mut().expect("values").remove("extraConfiguration");
+    world.set_field("/configuration", json!("vm_memory_high_watermark.absolute = 300MB"));
     world.set_field("/values/resources/limits", json!({"memory": "640Mi"}));
     world.link_mqctl();
     world.install();

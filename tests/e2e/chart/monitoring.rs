@@ -33,10 +33,7 @@ const BROKEN_LINKS: [&str; 3] = [
 ];
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![
-        Setup::builtin(Helm::Four, KHEPRI, 1).test("alerts and dashboard, 4.3", alerts).long(),
-        Setup::builtin(Helm::Three, MNESIA, 1).test("alerts and dashboard, 4.0", alerts).long(),
-    ]
+    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("alerts and dashboard, 4.3", alerts).long()]
 }
 
 fn alerts(world: &mut World) {

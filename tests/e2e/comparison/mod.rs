@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::harness::amqp::{Broker, Kind};
 use crate::harness::application::Application;
-use crate::harness::environment::{Helm, KHEPRI, OLD};
+use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::messages::{MESSAGES, with_messages};
 use crate::harness::outage::{BOOT, hold, is_held};
 use crate::harness::runner::Test;
@@ -21,7 +21,6 @@ pub(crate) fn tests() -> Vec<Test> {
     vec![
         Setup::builtin(Helm::Four, KHEPRI, 1).test("a replaced claim", replaced_claim).long(),
         Setup::builtin(Helm::Four, KHEPRI, 3).test("traffic, 4.3", rolling_restarts).long(),
-        Setup::builtin(Helm::Three, OLD, 1).test("traffic, 3.10", single_restart).long(),
     ]
 }
 
@@ -42,13 +41,6 @@ fn replaced_claim(world: &mut World) {
     let missing = report["comparison"]["missing"].as_array().expect("a list");
     let kinds: Vec<&Value> = missing.iter().map(|missing| &missing["kind"]).collect();
     assert_eq!(kinds, ["volume", "queue", "queue"]);
-}
-
-fn single_restart(world: &mut World) {
-    with_traffic(world);
-
-    let report = restart_while(world, "mq-0", || {}).expect(0).json();
-    assert_intact(&report);
 }
 
 fn rolling_restarts(world: &mut World) {

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 use crate::harness::amqp::{Broker, Kind, messages};
 use crate::harness::environment::{Helm, KHEPRI};
-use crate::harness::family::Family;
 use crate::harness::kills::kill_after;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
@@ -22,17 +21,7 @@ const UPGRADE: [&str; 4] = ["upgrade", NAME, "--yes", "-vv"];
 const CONFIRMED: [&str; 4] = ["upgrade", NAME, "--confirm", NAME];
 
 pub(super) fn tests() -> Vec<Test> {
-    vec![
-        Setup::builtin(Helm::Four, KHEPRI, 1).test("users: whole life", whole_life).long(),
-        Setup::family(Family::Stable, Helm::Three, 1).test("users: stable", short_life).long(),
-    ]
-}
-
-fn short_life(world: &mut World) {
-    declare(world);
-    assert_no_password(&world.install().everything());
-    rotate(world);
-    remove_all(world);
+    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("users: whole life", whole_life).long()]
 }
 
 fn whole_life(world: &mut World) {

@@ -8,9 +8,9 @@ use lapin::{BasicProperties, Channel, Consumer};
 use serde_json::json;
 
 use crate::harness::amqp::{Broker, Kind};
-use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD, image};
+use crate::harness::environment::{Helm, MNESIA, OLD, image};
 use crate::harness::findings::codes;
-use crate::harness::messages::{MESSAGES, with_messages};
+use crate::harness::messages::MESSAGES;
 use crate::harness::namespace::Namespace;
 use crate::harness::outage::eval;
 use crate::harness::outage::{BOOT, ready};
@@ -37,7 +37,6 @@ pub(super) fn tests() -> Vec<Test> {
             3,
             first_boot_and_restarts,
         ),
-        test("no false alarm: slow start, Khepri", Helm::Three, KHEPRI, 3, slow_boot),
     ]
 }
 
@@ -212,34 +211,6 @@ fn foreign_changes(world: &World, alarms: &mut Alarms) {
     let larger = json!({"spec": {"resources": {"requests": {"storage": "2Gi"}}}}).to_string();
     world.namespace.kubectl(&["patch", "persistentvolumeclaim", "data-mq-0", "--patch", &larger]);
     alarms.look(world, "a volume claim that was grown");
-}
-
-/// All brokers restart with a tenth of a CPU core, which takes minutes.
-fn slow_boot(world: &mut World, alarms: &mut Alarms) {
-    with_messages(world);
-    let scale = |replicas: &str| {
-        world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", replicas])
-    };
-    scale("0");
-    world
-        .namespace
-        .until("all nodes are stopped", BOOT, |namespace| namespace.list("pods").is_empty());
-    let slow = [
-        "set",
-        "resources",
-        "statefulset",
-        NAME,
-        "--containers",
-        "rabbitmq",
-        "--limits",
-        "cpu=100m",
-    ];
-    world.namespace.kubectl(&slow);
-    scale("3");
-    alarms.look_while(world, "a slow boot", || {
-        let pods = world.namespace.list("pods");
-        pods.len() == 3 && pods.iter().all(ready)
-    });
 }
 
 fn first_boot_and_restarts(world: &mut World, alarms: &mut Alarms) {

@@ -2,7 +2,7 @@
 
 use crate::drill::advice::Advised;
 use crate::harness::amqp::Broker;
-use crate::harness::environment::{Helm, KHEPRI, OLD};
+use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::findings::until_first;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
@@ -12,8 +12,11 @@ const STREAM: &str = "long";
 const SEGMENTS: usize = 5;
 
 pub(super) fn tests() -> Vec<Test> {
-    let test = |name, tag| Setup::builtin(Helm::Four, tag, 1).test(name, keeps_the_newer).long();
-    vec![test("a long stream is damaged", KHEPRI), test("a long stream is damaged, 3.10", OLD)]
+    vec![
+        Setup::builtin(Helm::Four, KHEPRI, 1)
+            .test("a long stream is damaged", keeps_the_newer)
+            .long(),
+    ]
 }
 
 /// Each segment gets one message. The second one is zeroed, and so is the index of the fourth.

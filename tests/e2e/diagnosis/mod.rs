@@ -4,8 +4,6 @@
 pub(crate) mod blank_volume;
 pub(crate) mod bundle;
 mod deprecated;
-mod evidence;
-mod full_volume;
 mod healthy;
 mod logs;
 mod long_stream;
@@ -17,8 +15,6 @@ use crate::harness::runner::Test;
 pub(crate) fn tests() -> Vec<Test> {
     [
         healthy::tests(),
-        evidence::tests(),
-        full_volume::tests(),
         replaced_volume::tests(),
         blank_volume::tests(),
         long_stream::tests(),

@@ -46,54 +46,31 @@ pub(super) fn manifests(world: &World) {
     until_ready(world, "statefulset", NAME);
 }
 
-/// One broker with its cookie file on the volume. Its node name does not tell its pod.
-pub(super) fn single_broker(world: &World, kind: &str) {
+/// One broker with its cookie file on the volume. Its node name doesn't contain its pod's name.
+pub(super) fn deployment(world: &World) {
     let mut objects = written_by_hand(world);
     let mut workload = objects.pop().expect("the StatefulSet");
     objects[0]["stringData"].as_object_mut().expect("keys").remove("RABBITMQ_ERLANG_COOKIE");
 
-    workload["kind"] = json!(kind);
+    workload["kind"] = json!("Deployment");
     let spec = workload["spec"].as_object_mut().expect("a spec");
     spec["replicas"] = json!(1);
-    let broker = &mut spec["template"]["spec"]["containers"][1];
-    broker["env"] =
-        json!([broker["env"][4], {"name": "RABBITMQ_NODENAME", "value": "rabbit@localhost"}]);
+    spec.remove("serviceName");
+
+    let mut claim = spec.remove("volumeClaimTemplates").expect("templates")[0].take();
+    claim["apiVersion"] = json!("v1");
+    claim["kind"] = json!("PersistentVolumeClaim");
+
+    let pod = &mut spec["template"]["spec"];
+    pod["hostname"] = json!("bus");
+    pod["volumes"] = json!([{"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}]);
+    let broker = &mut pod["containers"][1];
+    broker["env"] = json!([broker["env"][4]]);
     broker["volumeMounts"] = json!([{"name": "disk", "mountPath": "/var/lib/rabbitmq"}]);
 
-    if kind == "Deployment" {
-        spec.remove("serviceName");
-        spec["template"]["spec"]["hostname"] = json!("bus");
-        spec["template"]["spec"]["containers"][1]["env"].as_array_mut().expect("a list").pop();
-        let mut claim = spec.remove("volumeClaimTemplates").expect("templates")[0].take();
-        claim["apiVersion"] = json!("v1");
-        claim["kind"] = json!("PersistentVolumeClaim");
-        objects.push(claim);
-        spec["template"]["spec"]["volumes"] =
-            json!([{"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}]);
-    }
-
-    objects.push(workload);
+    objects.extend([claim, workload]);
     apply(world, &objects);
-    until_ready(world, kind, NAME);
-}
-
-pub(super) fn plain_helm(world: &World, family: Family) {
-    plain_helm::install(world, family, &plain_helm::values(world, family));
-}
-
-/// Bitnami's chart as a dependency. It generates the password.
-pub(super) fn wrapper_chart(world: &World) {
-    let folder = world.work().join("shop");
-    std::fs::create_dir_all(folder.join("charts")).expect("a folder");
-    World::run(world.command("cp").args(["-rL", chart(world), "shop/charts/rabbitmq"])).expect(0);
-
-    let values = json!({"rabbitmq": plain_helm::values(world, Family::Bitnami)});
-    std::fs::write(folder.join("values.yaml"), values.to_string()).expect("the values");
-    std::fs::write(folder.join("Chart.yaml"), "{apiVersion: v2, name: shop, version: 1.0.0}")
-        .expect("the chart");
-
-    world.helm(&["install", NAME, "./shop", "--create-namespace"]).expect(0);
-    until_ready(world, "statefulset", NAME);
+    until_ready(world, "deployment", NAME);
 }
 
 /// Applies Bitnami's chart as Argo CD does: without a Helm release.

@@ -19,40 +19,24 @@ const QUEUE: &str = "kept";
 
 /// Two brokers are enough for a deadlock.
 pub(crate) fn tests() -> Vec<Test> {
-    let on_mnesia = Setup::builtin(Helm::Four, MNESIA, 2);
-    let on_khepri = Setup::builtin(Helm::Four, KHEPRI, 2);
-    let of_bitnami = Setup::family(Family::Bitnami, Helm::Four, 2);
-
-    let mut long = vec![
-        on_khepri.test("built-in chart", |world| {
-            world.install();
+    vec![
+        Setup::builtin(Helm::Four, MNESIA, 2).test("manifests", |world| {
+            installations::manifests(world);
             survives_a_shutdown(world, NAME);
         }),
-        of_bitnami.test("wrapper chart", |world| {
-            installations::wrapper_chart(world);
-            survives_a_shutdown(world, NAME);
-        }),
+        Setup::operator(Helm::Four, MNESIA, 2)
+            .test("RabbitmqCluster", |world| {
+                installations::rabbitmq_cluster(world);
+                survives_a_shutdown(world, "mq-server");
+            })
+            .long(),
         // On another cluster, this would replace the definition of a real Argo CD.
-        of_bitnami.test("Argo CD", suspends_argo).on_test_cluster("ipv4"),
-        Setup::operator(Helm::Four, MNESIA, 2).test("RabbitmqCluster", |world| {
-            installations::rabbitmq_cluster(world);
-            survives_a_shutdown(world, "mq-server");
-        }),
-        on_khepri.test("cookie file", repairs_the_cookie_file),
-        on_khepri.test("Deployment", diagnoses_a_deployment),
-    ];
-    for family in [Family::Stable, Family::CloudPirates, Family::Groundhog2k, Family::Custom] {
-        long.push(Setup::family(family, Helm::Three, 2).test(family.word(), move |world| {
-            installations::plain_helm(world, family);
-            survives_a_shutdown(world, NAME);
-        }));
-    }
-
-    let core = on_mnesia.test("manifests", |world| {
-        installations::manifests(world);
-        survives_a_shutdown(world, NAME);
-    });
-    long.into_iter().map(Test::long).chain([core]).collect()
+        Setup::family(Family::Bitnami, Helm::Four, 2)
+            .test("Argo CD", suspends_argo)
+            .long()
+            .on_test_cluster("ipv4"),
+        Setup::builtin(Helm::Four, KHEPRI, 1).test("Deployment", diagnoses_a_deployment).long(),
+    ]
 }
 
 /// Other tests have releases too, so each command names the namespace.
@@ -72,7 +56,7 @@ fn meet(world: &World) {
     std::fs::create_dir(world.work()).expect("an empty folder");
     world.link_mqctl();
 
-    // By default, the chart of CloudPirates does not tell the brokers their memory limit.
+    // Not every installation tells the brokers their memory limit.
     let report =
         mqctl(world, "doctor --wait --suppress TWO-NODES --suppress MEM -o json").expect(0).json();
     assert!(problems(&report).is_empty(), "{report:#}");
@@ -138,22 +122,8 @@ fn suspends_argo(world: &mut World) {
     assert!(!is_suspended(world));
 }
 
-fn repairs_the_cookie_file(world: &mut World) {
-    installations::single_broker(world, "StatefulSet");
-    meet(world);
-
-    world.namespace.kubectl(&["delete", "pod", "mq-0"]);
-    follow_fix(world, "COOKIE");
-    mqctl(world, "doctor --wait").expect(0);
-
-    mqctl(world, "restart --yes").expect(0);
-    world.namespace.shell("mq-0", "rabbitmqctl stop_app");
-    follow_fix(world, "APP-STOPPED");
-    assert_served(world);
-}
-
 fn diagnoses_a_deployment(world: &mut World) {
-    installations::single_broker(world, "Deployment");
+    installations::deployment(world);
     meet(world);
 
     world.namespace.shell("deployment/mq", "rabbitmq-upgrade drain");

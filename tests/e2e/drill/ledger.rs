@@ -193,11 +193,6 @@ impl Ledger {
         Traffic { is_over, thread: Some(thread) }
     }
 
-    /// The same book, for the release in which a backup was restored.
-    pub(super) fn moved_to(&self, world: &World) -> Self {
-        Self { namespace: world.namespace.0.clone(), ..self.clone() }
-    }
-
     /// Declares an exchange and publishes messages through this broker. Brokers that are down know
     /// nothing of them.
     pub(super) fn write_through(&self, pod: &str) {

@@ -39,7 +39,8 @@ pub(crate) fn tests() -> Vec<Test> {
         let idle = known.map(|(_, idle)| Arc::clone(idle)).unwrap_or_default();
         pools.push((fault.setup, Arc::clone(&idle)));
 
-        let test = fault.setup.if_possible(Test::new(fault.name, move || run(&fault, &idle)));
+        let test = Test::new(fault.name, move || run(&fault, &idle)).sharing(fault.setup);
+        let test = fault.setup.if_possible(test);
         let test =
             if fault.needs_whole_cluster { test.alone().on_test_cluster("ipv4") } else { test };
         tests.push(if fault.is_core { test } else { test.long() });

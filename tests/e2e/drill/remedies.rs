@@ -2,14 +2,10 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::advice::shell;
 use super::release::Release;
 use crate::harness::endpoints::Served;
 use crate::harness::kills::STEP;
-use crate::harness::namespace::Namespace;
-use crate::harness::outage::BOOT;
 use crate::harness::running::{Running, polled};
 use crate::harness::world::{NAME, World};
 
@@ -35,34 +31,6 @@ pub(super) fn force_boot(release: &mut Release, via: &str) {
             "{pod} has no copy of its folder"
         );
     }
-}
-
-/// Pauses mqctl when it sees `mq-2` wait, until two containers have ended and Kubernetes delays the
-/// next one.
-pub(super) fn force_boot_during_restarts(release: &mut Release) {
-    let (command, namespace) =
-        ("mqctl force-boot mq --broker mq-2 --method file", &release.world.namespace);
-    let container = |namespace: &Namespace| -> Value {
-        namespace.object("pod", "mq-2")["status"]["containerStatuses"][0].take()
-    };
-
-    let mut run = Running::start(&mut shell(&release.world, command));
-    run.wait_for_stderr("mq-2 waiting for tables", BOOT);
-    run.signal("STOP");
-    for restarts in 0..2 {
-        namespace.until("the container waits, and is ended", BOOT, |namespace| {
-            let mut end = namespace.command(&["exec", "mq-2", "--", "sh", "-c", "kill -TERM 1"]);
-            container(namespace)["restartCount"].as_u64() >= Some(restarts)
-                && namespace.log("mq-2").contains("Waiting for Mnesia tables")
-                && end.output().expect("kubectl starts").status.success()
-        });
-    }
-    namespace.until("no container runs", BOOT, |namespace| {
-        container(namespace)["state"]["running"].is_null()
-    });
-    run.signal("CONT");
-
-    release.advised.record(command, &run.wait(STEP).expect(0));
 }
 
 /// Recovers from the loss of the volume of `mq-2`. Each run is killed after the first step that no

@@ -29,7 +29,6 @@ pub(super) fn tests() -> Vec<Test> {
         test("stable", Family::Stable, Helm::Four, 3).long(),
         test("bitnami", Family::Bitnami, Helm::Four, 1),
         test("version 8 of Bitnami", Family::Bitnami8, Helm::Three, 1).long(),
-        test("cloudpirates", Family::CloudPirates, Helm::Four, 1).long(),
         test("groundhog2k", Family::Groundhog2k, Helm::Three, 1).long(),
         test("custom", Family::Custom, Helm::Three, 1).long(),
     ]

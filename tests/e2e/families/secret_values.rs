@@ -13,54 +13,44 @@ use crate::harness::world::{NAME, World};
 const BILLING_PASSWORD: &str = "e2e0BillingPassword";
 
 pub(super) fn tests() -> Vec<Test> {
-    [Family::Bitnami, Family::CloudPirates].into_iter().map(test).collect()
+    let setup = Setup::family(Family::CloudPirates, Helm::Four, 1);
+    vec![setup.test("secret values: cloudpirates", |world| users_survive(world)).long()]
 }
 
-fn test(family: Family) -> Test {
-    let test = Setup::family(family, Helm::Four, 1).test(&format!("secret values: {}", family.word()), move |world| {
-        plain_helm::install(world, family, &with_users(world, family));
-        world.namespace.apply(&[
-            json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "apps"}, "stringData": {"login": PASSWORD}}),
-        ]);
+fn users_survive(world: &World) {
+    plain_helm::install(world, Family::CloudPirates, &with_users(world));
+    world.namespace.apply(&[json!({
+        "apiVersion": "v1", "kind": "Secret",
+        "metadata": {"name": "apps"}, "stringData": {"login": PASSWORD},
+    })]);
 
-        let mut shown = plain_helm::take_over(world);
-        shown += &world.mqctl(&["upgrade", NAME, "--yes", "-vv"]).expect(0).everything();
-        assert!(!shown.contains(PASSWORD) && !shown.contains(BILLING_PASSWORD), "{shown}");
-        assert!(can_log_in(world, "user", PASSWORD) && can_log_in(world, "billing", BILLING_PASSWORD));
+    let mut shown = plain_helm::take_over(world);
+    shown += &world.mqctl(&["upgrade", NAME, "--yes", "-vv"]).expect(0).everything();
+    assert!(!shown.contains(PASSWORD) && !shown.contains(BILLING_PASSWORD), "{shown}");
+    assert!(can_log_in(world, "user", PASSWORD) && can_log_in(world, "billing", BILLING_PASSWORD));
 
-        rotate_and_update_the_copy(world);
+    rotate_and_update_the_copy(world);
 
-        world.delete();
-        std::fs::remove_file(world.secrets_file()).expect("the secrets file");
-        world.mqctl(&["install", NAME, "--yes"]).expect(0);
-        assert!(can_log_in(world, "billing", BILLING_PASSWORD));
-        assert!(!can_log_in(world, "user", PASSWORD), "the definitions have restored the old password");
+    world.delete();
+    std::fs::remove_file(world.secrets_file()).expect("the secrets file");
+    world.mqctl(&["install", NAME, "--yes"]).expect(0);
+    assert!(can_log_in(world, "billing", BILLING_PASSWORD));
+    assert!(!can_log_in(world, "user", PASSWORD), "the definitions have restored the old password");
+}
+
+fn with_users(world: &World) -> Value {
+    let all = |user: &str| json!({"user": user, "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"});
+
+    let mut values = plain_helm::values(world, Family::CloudPirates);
+    values["definitions"] = json!({
+        "enabled": true,
+        "vhosts": [{"name": "/"}],
+        "users": [
+            {"name": "user", "password": PASSWORD, "tags": "administrator"},
+            {"name": "billing", "password": BILLING_PASSWORD, "tags": ""},
+        ],
+        "permissions": [all("user"), all("billing")],
     });
-    test.long()
-}
-
-fn with_users(world: &World, family: Family) -> Value {
-    let definitions = |password: &str| {
-        let all = |user: &str| json!({"user": user, "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"});
-        json!({
-            "vhosts": [{"name": "/"}],
-            "users": [
-                {"name": "user", "password": password, "tags": "administrator"},
-                {"name": "billing", "password": BILLING_PASSWORD, "tags": ""},
-            ],
-            "permissions": [all("user"), all("billing")],
-        })
-    };
-
-    let mut values = plain_helm::values(world, family);
-    if family == Family::Bitnami {
-        let file = definitions("{{ .Values.auth.password }}").to_string();
-        values["extraSecrets"] = json!({"load-definition": {"load_definition.json": file}});
-        values["loadDefinition"] = json!({"enabled": true, "existingSecret": "load-definition"});
-    } else {
-        values["definitions"] = definitions(PASSWORD);
-        values["definitions"]["enabled"] = true.into();
-    }
     values
 }
 

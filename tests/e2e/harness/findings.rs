@@ -45,10 +45,3 @@ pub(crate) fn until_first(world: &World, code: &str) -> Value {
     assert!(is_found, "{code} is not the first finding: {report:#}");
     report
 }
-
-/// Checks that this becomes the only cause.
-#[track_caller]
-pub(crate) fn assert_cause(world: &World, code: &str) {
-    let report = until_first(world, code);
-    assert_eq!(codes(&report), [code], "{report:#}");
-}

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use libtest_mimic::{Arguments, Completion, Trial};
 
+use super::setup::Setup;
 use super::shards::{self, Job};
 use super::{environment, namespace, times};
 
@@ -55,8 +56,9 @@ impl Test {
         Self { runs_alone: true, ..self }
     }
 
-    pub(super) fn with_setup(self, setup: String) -> Self {
-        Self { setup: Some(setup), ..self }
+    /// Keeps the test in one shard with the others that can use its release.
+    pub(crate) fn sharing(self, setup: Setup) -> Self {
+        Self { setup: Some(format!("{setup:?}")), ..self }
     }
 
     /// Reports the test as ignored, with what it needs, unless the cluster has that.

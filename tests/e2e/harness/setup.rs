@@ -69,9 +69,9 @@ impl Setup {
         self.if_possible(Test::new(name, move || body(&mut self.world(&title))))
     }
 
-    /// Gives the test this setup, and leaves it out if the cluster cannot run the chart.
+    /// Leaves the test out if the cluster cannot run the chart.
     pub(crate) fn if_possible(self, test: Test) -> Test {
-        test.with_setup(format!("{self:?}")).needs(
+        test.needs(
             "the image of the operator",
             self.chart != Chart::Operator || operator::is_available(),
         )

@@ -1,7 +1,7 @@
 //! The environment of one test: a namespace, a home folder, a working folder with a profile, and
 //! one Helm version.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -27,8 +27,6 @@ pub(crate) struct World {
     pub(crate) kubeconfig: Option<PathBuf>,
     /// Further environment variables of all commands.
     pub(crate) variables: Vec<(&'static str, String)>,
-    /// The number of mqctl commands so far.
-    pub(crate) commands: Cell<usize>,
     folder: TempDir,
     helm: Helm,
     /// The name and duration of each mqctl command.
@@ -45,9 +43,8 @@ impl World {
         std::os::unix::fs::symlink(helm.program(), folder.path().join("bin/helm")).expect("a link");
         let namespace = Namespace::new(test);
         let profile = profile(&namespace.0, tag, replicas);
-        let (variables, commands, took) = Default::default();
-        let world =
-            Self { namespace, profile, kubeconfig: None, variables, commands, folder, helm, took };
+        let (variables, took) = Default::default();
+        let world = Self { namespace, profile, kubeconfig: None, variables, folder, helm, took };
         world.write_profile();
         world
     }
@@ -138,9 +135,8 @@ impl World {
         Running::start(command).wait(LIMIT)
     }
 
-    /// Prepares and counts a command of mqctl.
+    /// Prepares an mqctl command.
     pub(crate) fn mqctl_command(&self, args: &[&str]) -> Command {
-        self.commands.set(self.commands.get() + 1);
         let mut command = self.command(program::mqctl());
         command.args(args);
         command

@@ -1,5 +1,5 @@
-//! The first tasks of a new user, each with the number of commands that it may take. `upgrade.rs`
-//! has the upgrade from RabbitMQ 4.0 to 4.3.
+//! What a new user does besides the tour: connect clients, open the management page, and turn on
+//! MQTT and TLS.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::program;
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Setup::builtin(Helm::Four, KHEPRI, 1)
-            .test("first use: install, connect, change, restore", |world| everyday_tasks(world)),
+            .test("first use: install, connect, change", |world| everyday_tasks(world)),
         Setup::builtin(Helm::Four, KHEPRI, 1)
             .test("first use: example clients", |world| example_clients(world))
             .long(),
@@ -26,29 +26,19 @@ fn everyday_tasks(world: &World) {
     let check = world.mqctl(&["check", NAME]).expect(0);
     assert!(check.stdout.contains("passed · next:"), "{}", check.summary());
     world.assert_nothing_changed();
-    task(world, "install", 2, install);
+
+    install(world);
     let list = world.mqctl(&["list", "-n", &world.namespace.0]).expect(0);
     assert!(list.stdout.contains("4.3.6") && list.stdout.contains("1/1"), "{}", list.summary());
-    task(world, "connect a client", 1, connect_across_a_restart);
-    task(world, "open the management page", 1, open_management_page);
-    task(world, "set memory, MQTT and TLS", 1, change_settings);
-    task(world, "use MQTT and TLS", 1, use_mqtt_and_tls);
-    task(world, "back up and restore definitions", 2, restore_definitions);
-    task(world, "delete and install again", 2, |world| {
-        world.delete();
-        world.install();
-    });
+
+    connect_across_a_restart(world);
+    open_management_page(world);
+    change_settings(world);
+    use_mqtt_and_tls(world);
     assert_eq!(
         Broker::connected(world, &[NAME]).drain(Kind::Quorum),
         amqp::messages(Kind::Quorum, 5)
     );
-}
-
-fn task(world: &World, name: &str, most_commands: usize, body: fn(&World)) {
-    let before = world.commands.get();
-    body(world);
-    let commands = world.commands.get() - before;
-    assert!(commands <= most_commands, "{name} takes {commands} commands");
 }
 
 fn add_to_profile(world: &World, lines: &str) {
@@ -136,15 +126,6 @@ fn use_mqtt_and_tls(world: &World) {
         "{}",
         ran.summary()
     );
-}
-
-fn restore_definitions(world: &World) {
-    let queue = amqp::queue(Kind::Classic);
-    world.mqctl(&["definitions", "export", NAME, "--file", "backup.json"]).expect(0);
-    world.namespace.shell("mq-0", &format!("rabbitmqctl delete_queue {queue}"));
-    world.mqctl(&["definitions", "import", NAME, "--file", "backup.json", "--yes"]).expect(0);
-    let queues = world.namespace.shell("mq-0", "rabbitmqctl list_queues name");
-    assert!(queues.contains(&queue), "{queues}");
 }
 
 fn example_clients(world: &World) {

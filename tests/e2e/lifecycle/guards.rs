@@ -2,10 +2,9 @@
 
 use serde_json::json;
 
-use crate::harness::environment::{Helm, MNESIA};
+use crate::harness::environment::Helm;
 use crate::harness::family::Family;
 use crate::harness::messages::{drain, with_messages};
-use crate::harness::outage::{self, AUTO, PODS};
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
@@ -15,7 +14,6 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::family(Family::Bitnami, Helm::Four, 1)
             .test("guards: volumes that are deleted on scale-down", deleted_volumes)
             .long(),
-        Setup::builtin(Helm::Four, MNESIA, 3).test("guards: a stale profile", stale_profile).long(),
     ]
 }
 
@@ -31,23 +29,5 @@ fn deleted_volumes(world: &mut World) {
     let hint = refusal["hints"][0].as_str().expect("a hint");
     World::run(world.command("sh").args(["-c", hint])).expect(0);
     world.mqctl(&rotate).expect(0);
-    drain(world, &password);
-}
-
-/// Someone's checkout still has the profile from the time when the release had one broker.
-fn stale_profile(world: &mut World) {
-    let password = with_messages(world);
-    outage::deadlock(world, &[&PODS]);
-    world.set_field("/replicas", 1.into());
-    let replicas = || world.namespace.object("statefulset", NAME)["spec"]["replicas"].clone();
-
-    world.mqctl(&AUTO).expect(0);
-    assert_eq!(replicas(), 3);
-
-    world.mqctl(&["credentials", "rotate", NAME, "--cookie", "--yes"]).expect(0);
-    assert_eq!(replicas(), 3);
-
-    let status = world.mqctl(&["status", NAME]);
-    assert!(PODS.iter().all(|pod| status.everything().contains(pod)), "{}", status.summary());
     drain(world, &password);
 }

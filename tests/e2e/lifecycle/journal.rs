@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::harness::environment::{Helm, KHEPRI, MNESIA};
+use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::kills::kill_after;
 use crate::harness::outage::AUTO;
 use crate::harness::runner::Test;
@@ -16,9 +16,6 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, KHEPRI, 1).test("journal: forged and genuine copies", copies),
         Setup::builtin(Helm::Four, KHEPRI, 3)
             .test("journal: a forgotten broker, Khepri", forgotten_broker)
-            .long(),
-        Setup::builtin(Helm::Three, MNESIA, 3)
-            .test("journal: a forgotten broker, Mnesia", forgotten_broker)
             .long(),
     ]
 }

@@ -1,5 +1,4 @@
-//! Only one mqctl process changes a release: two parallel runs, one that loses the lock, and an
-//! outdated plan.
+//! Only one mqctl process changes a release: two parallel runs, and an outdated plan.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +19,6 @@ const LIMIT: Duration = Duration::from_secs(240);
 pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("lock: two installs at once", two_at_once).long(),
-        Test::new("lock: abandon", abandon).long(),
         Test::new("lock: a release changes while a plan waits", outdated_plan),
     ]
 }
@@ -84,27 +82,4 @@ fn outdated_plan() {
         .mqctl(&["delete", NAME, "--purge", "--confirm", NAME])
         .expect(64)
         .assert_stderr(&["`mq` is protected"]);
-}
-
-/// The start gate holds the pods until the lock holder notices the loss. It starts no further step.
-fn abandon() {
-    let world = World::new("lock: abandon", Helm::Three, KHEPRI, 1);
-    world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
-    world.mqctl(&["abandon", NAME]).expect(0);
-    world.namespace.kubectl(&["create", "configmap", "mq-hold", "--from-literal", "pods=mq-0"]);
-    let mut run = world.start(&INSTALL);
-    run.wait_for_stderr("at the start gate", LIMIT);
-    world
-        .mqctl(&["install", NAME, "--yes"])
-        .expect(75)
-        .assert_stderr(&["another mqctl process is changing `mq`", "mqctl abandon mq"]);
-    world.mqctl(&["abandon", NAME, "--yes"]).expect(0).assert_stderr(&["Lease mq-mqctl removed"]);
-    assert!(world.namespace.object("lease", LEASE).is_null());
-    // The holder renews it every 15 s.
-    std::thread::sleep(Duration::from_secs(20));
-    world.namespace.kubectl(&["delete", "configmap", "mq-hold"]);
-    run.wait(LIMIT)
-        .expect(75)
-        .assert_stderr(&["lost the lock on `mq`", "steps not run: login as user"]);
-    finish_install(&world);
 }

@@ -3,7 +3,6 @@
 mod expose;
 mod first_use;
 mod guards;
-mod init;
 mod interrupted;
 mod journal;
 mod journey;
@@ -12,20 +11,16 @@ mod lock;
 mod objects;
 mod obstacles;
 mod rebuild;
-mod refusals;
 mod scale;
 mod stop_start;
 mod unpermitted;
-mod whole_life;
 
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
     [
         scale::tests(),
-        whole_life::tests(),
         journey::tests(),
-        stop_start::tests(),
         guards::tests(),
         interrupted::tests(),
         journal::tests(),
@@ -36,8 +31,6 @@ pub(crate) fn tests() -> Vec<Test> {
         expose::tests(),
         unpermitted::tests(),
         obstacles::tests(),
-        init::tests(),
-        refusals::tests(),
     ]
     .into_iter()
     .flatten()

@@ -1,36 +1,12 @@
-//! `mqctl stop` and `mqctl start` with parallel and ordered pods, and with messages.
+//! `mqctl stop` and `mqctl start`, as a part of the test in `scale.rs`.
 
-use crate::harness::environment::Helm;
-use crate::harness::family::Family;
 use crate::harness::kills::kill_after;
-use crate::harness::messages::drain;
-use crate::harness::messages::with_messages;
 use crate::harness::operator;
 use crate::harness::outage::PODS;
-use crate::harness::runner::Test;
-use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 
 const STOP: [&str; 3] = ["stop", NAME, "--yes"];
 const START: [&str; 3] = ["start", NAME, "--yes"];
-
-pub(super) fn tests() -> Vec<Test> {
-    vec![
-        Setup::family(Family::Stable, Helm::Three, 3)
-            .test("stop and start: ordered pods, stable", |world| ordered_pods(world))
-            .long(),
-    ]
-}
-
-fn ordered_pods(world: &World) {
-    let password = with_messages(world);
-    assert_eq!(
-        world.namespace.object("statefulset", NAME)["spec"]["podManagementPolicy"],
-        "OrderedReady"
-    );
-    stop_and_start(world);
-    drain(world, &password);
-}
 
 /// Kills both commands once and repeats them.
 pub(super) fn stop_and_start(world: &World) {

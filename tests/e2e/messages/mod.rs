@@ -22,36 +22,27 @@ mod fresh_publish;
 mod limits;
 mod origins;
 
+/// RabbitMQ 3.10 and 4 store messages and their dead-letter history differently, so the tests that
+/// depend on that run on both.
 pub(crate) fn tests() -> Vec<Test> {
-    let commands = |tag: &'static str| {
-        Setup::builtin(Helm::Four, tag, 1).test(&format!("commands, {}", version(tag)), commands)
-    };
-    let on_each_version = |name: &str, body: fn(&mut World)| {
-        [OLD, MNESIA, KHEPRI].map(|tag| {
-            Setup::builtin(Helm::Four, tag, 1)
-                .test(&format!("{name}, {}", version(tag)), body)
-                .long()
-        })
+    let test = |name: &str, tag, body: fn(&mut World)| {
+        Setup::builtin(Helm::Four, tag, 1).test(&format!("{name}, {}", version(tag)), body).long()
     };
 
-    let mut tests = vec![
+    vec![
         Setup::builtin(Helm::Four, KHEPRI, 1).test("large headers", limits::large_headers),
-        Setup::builtin(Helm::Four, KHEPRI, 1)
-            .test("reads end with mqctl", limits::reads_end_with_mqctl)
-            .long(),
-        commands(OLD).long(),
-        commands(MNESIA).long(),
-        commands(KHEPRI).long(),
         Setup::builtin(Helm::Three, KHEPRI, 1).test("killed move", killed_move).long(),
         Setup::builtin(Helm::Four, MNESIA, 2).test("between brokers", between_brokers).long(),
-    ];
-    tests.extend(on_each_version("delayed messages", delays::survive_a_restart));
-    tests.extend(on_each_version("forged origins", origins::forged_origins_get_nothing));
-    tests.extend(on_each_version("mixed sizes", limits::mixed_sizes));
-    tests.extend(on_each_version("no dead-letter cycle", fresh_publish::no_dead_letter_cycle));
-    tests
-        .extend(on_each_version("transient messages", fresh_publish::transient_messages_stay_safe));
-    tests
+        test("commands", OLD, commands),
+        test("commands", KHEPRI, commands),
+        test("no dead-letter cycle", OLD, fresh_publish::no_dead_letter_cycle),
+        test("no dead-letter cycle", KHEPRI, fresh_publish::no_dead_letter_cycle),
+        test("transient messages", MNESIA, fresh_publish::transient_messages_stay_safe),
+        test("delayed messages", MNESIA, delays::survive_a_restart),
+        test("forged origins", KHEPRI, origins::forged_origins_get_nothing),
+        test("mixed sizes", KHEPRI, limits::mixed_sizes),
+        test("reads end with mqctl", KHEPRI, limits::reads_end_with_mqctl),
+    ]
 }
 
 fn queues(world: &World, verb: &str, args: &[&str]) -> RunResult {

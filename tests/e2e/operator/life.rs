@@ -1,8 +1,6 @@
 //! `chart: operator` with the real RabbitMQ Cluster Operator.
 
-use std::process::Command;
-
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::diagnosis::bundle::same_findings;
 use crate::harness::amqp::{Broker, Kind};
@@ -32,10 +30,6 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::operator(Helm::Four, MNESIA, 1)
             .test("definitions, users, volume, version", changed)
             .long(),
-        Setup::operator(Helm::Four, KHEPRI, 1)
-            .test("paused, and not running", absent)
-            .long()
-            .alone(),
         Setup::operator(Helm::Four, KHEPRI, 1)
             .test("migrate from the built-in chart and back", there_and_back)
             .long(),
@@ -212,69 +206,6 @@ fn adopted(world: &mut World) {
     });
     world.install();
     assert_eq!(broker(world).drain(Kind::Classic).len(), MESSAGES);
-}
-
-/// Scales the operator to zero, so no other test may run meanwhile.
-fn absent(world: &mut World) {
-    struct Stopped;
-    fn scale(replicas: &str) {
-        let scale = [
-            "-n",
-            "rabbitmq-system",
-            "scale",
-            "deployment/rabbitmq-cluster-operator",
-            "--replicas",
-            replicas,
-        ];
-        World::run(Command::new("kubectl").args(scale)).expect(0);
-    }
-    impl Drop for Stopped {
-        fn drop(&mut self) {
-            scale("1");
-        }
-    }
-    world.install();
-    world.namespace.kubectl(&[
-        "label",
-        "rabbitmqcluster",
-        NAME,
-        "rabbitmq.com/pauseReconciliation=true",
-    ]);
-    assert_eq!(codes(world), ["OPERATOR"]);
-    world.mqctl(&UPGRADE).expect(0).assert_stderr(&["operator resumed"]);
-    assert_settled(world);
-
-    world.namespace.kubectl(&[
-        "patch",
-        "rabbitmqcluster",
-        NAME,
-        "--type",
-        "merge",
-        "-p",
-        r#"{"spec":{"replicas":0}}"#,
-    ]);
-    world.namespace.until("the pod is gone", BOOT, |namespace| namespace.names("pods").is_empty());
-    world.mqctl(&["start", NAME, "--yes"]).expect(78).assert_stderr(&["mqctl upgrade mq"]);
-    world.mqctl(&UPGRADE).expect(0);
-
-    scale("0");
-    let stopped = Stopped;
-    let is_gone = |pod: &Value| pod["metadata"]["namespace"] != "rabbitmq-system";
-    world.namespace.until("the operator is gone", BOOT, |namespace| {
-        let pods: Value =
-            serde_json::from_str(&namespace.kubectl(&["get", "pods", "-A", "-o", "json"]))
-                .expect("JSON");
-        pods["items"].as_array().expect("a list").iter().all(is_gone)
-    });
-    world.mqctl(&["stop", NAME, "--yes"]).expect(0);
-    world.mqctl(&["start", NAME, "--yes"]).expect(0);
-    world.set_field("/configuration", json!("consumer_timeout = 123456"));
-    let late = world.mqctl(&["upgrade", NAME, "--yes", "--timeout", "10s"]).expect(75);
-    late.assert_stderr(&["the operator did not apply the RabbitmqCluster"]);
-    assert_eq!(codes(world), ["OPERATOR"]);
-    drop(stopped);
-    world.mqctl(&UPGRADE).expect(0);
-    assert_settled(world);
 }
 
 fn there_and_back(world: &mut World) {

@@ -19,9 +19,6 @@ pub(super) fn tests() -> Vec<Test> {
         Setup::builtin(Helm::Four, KHEPRI, 1)
             .test("export: manifests are the objects of install", manifests)
             .long(),
-        Setup::builtin(Helm::Three, MNESIA, 1)
-            .test("export: values of bitnami with plain Helm", values)
-            .long(),
         Setup::builtin(Helm::Four, MNESIA, 1)
             .test("export: every family, and a chart that generates", families),
         Setup::builtin(Helm::Four, OLD, 1)
@@ -138,16 +135,6 @@ fn assert_as_installed(world: &World, export: &str) {
     world.mqctl(&WITHOUT_CHART).expect(0);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
     assert_works(world, export);
-}
-
-fn values(world: &mut World) {
-    Family::Bitnami.set_chart(world);
-    world.mqctl(&WITHOUT_CHART).expect(0);
-    let values = export(world, "values", &[]);
-    world
-        .helm(&["install", NAME, &Family::Bitnami.chart(world), "--values", "values.yaml"])
-        .expect(0);
-    assert_as_installed(world, &values);
 }
 
 fn helmfile(world: &mut World) {

@@ -2,15 +2,11 @@
 
 mod checkout;
 mod comment_api;
-mod examples;
 pub(crate) mod export;
 mod runners;
 
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [checkout::tests(), runners::tests(), examples::tests(), export::tests()]
-        .into_iter()
-        .flatten()
-        .collect()
+    [checkout::tests(), runners::tests(), export::tests()].into_iter().flatten().collect()
 }

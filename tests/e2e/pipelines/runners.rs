@@ -10,8 +10,12 @@ use crate::harness::runner::Test;
 use crate::harness::running::RunResult;
 use crate::harness::world::{NAME, World};
 use crate::pipelines::comment_api::{CommentApi, TOKEN};
-use crate::pipelines::examples::{SECRETS, kubeconfig_text, use_variables};
-use crate::scripts::example;
+use crate::program::REPOSITORY;
+
+const SECRETS: [(&str, &str); 2] = [
+    ("RABBITMQ_PASSWORD", "a-password-of-the-pipeline"),
+    ("RABBITMQ_COOKIE", "ACOOKIEOFTHEPIPELINE"),
+];
 
 #[derive(Clone, Copy, PartialEq)]
 enum Platform {
@@ -74,8 +78,12 @@ impl Pipeline {
             Platform::GitLab => ("gitlab-ci.yaml", ".gitlab-ci.yml"),
         };
         let mut world = World::new(&format!("pipelines: {}", &template[..6]), helm, KHEPRI, 1);
-        use_variables(&mut world);
-        let text = example(template).replace("prodmq", NAME).replacen(
+        let sources =
+            json!({"password": {"env": SECRETS[0].0}, "erlangCookie": {"env": SECRETS[1].0}});
+        world.set_field("/credentials", sources);
+        world.link_mqctl();
+        let example = std::fs::read_to_string(format!("{REPOSITORY}/examples/{template}"));
+        let text = example.expect("the template").replace("prodmq", NAME).replacen(
             "FLAGS: ''",
             "FLAGS: --enable-feature-flags",
             1,
@@ -153,7 +161,9 @@ impl Pipeline {
         };
         let (event_file, secret_file) =
             (self.world.root().join("event.json"), self.world.root().join("secrets.yaml"));
-        let mut secrets = json!({"GITHUB_TOKEN": TOKEN, "KUBECONFIG_TEXT": kubeconfig_text()});
+        let kubeconfig = std::env::var("KUBECONFIG").expect("KUBECONFIG");
+        let kubeconfig = std::fs::read_to_string(kubeconfig).expect("KUBECONFIG names a file");
+        let mut secrets = json!({"GITHUB_TOKEN": TOKEN, "KUBECONFIG_TEXT": kubeconfig});
         for (name, secret) in SECRETS {
             secrets[name] = json!(secret);
         }

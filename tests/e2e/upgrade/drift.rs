@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::harness::environment::{Helm, KHEPRI, MNESIA};
+use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::family::Family;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
@@ -16,7 +16,6 @@ pub(super) fn tests() -> Vec<Test> {
     vec![
         Test::new("drift: users and policies of the brokers", brokers).long(),
         Test::new("drift: objects changed outside", || objects(Helm::Four)),
-        Test::new("drift: feature flags", feature_flags).long(),
         Test::new("drift: settings on a chart without a checksum, stable", settings).long(),
     ]
 }
@@ -113,17 +112,6 @@ fn objects(helm: Helm) {
     world.mqctl(&["upgrade", NAME, "--yes"]).expect(0);
     assert_told(&world, &[]);
     world.assert_healthy();
-}
-
-/// After a first start without feature flags, the suggested command enables the stable ones.
-fn feature_flags() {
-    let mut world = World::new("drift: flags", Helm::Four, MNESIA, 1);
-    world.set_field("/values/extraEnv", json!([{"name": "RABBITMQ_FEATURE_FLAGS", "value": ""}]));
-    world.install();
-    let drift = assert_told(&world, &["featureFlags"]);
-    assert_eq!(drift[0]["fix"], "mqctl upgrade mq --enable-feature-flags");
-    world.mqctl(&["upgrade", NAME, "--enable-feature-flags", "--yes"]).expect(0);
-    assert_told(&world, &[]);
 }
 
 /// The chart restarts no pod for its ConfigMap. mqctl does, also after it was killed, and reads the

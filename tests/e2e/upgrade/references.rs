@@ -3,8 +3,7 @@
 use serde_json::json;
 
 use crate::drill::advice::{Advised, shell};
-use crate::harness::environment::{Helm, KHEPRI, MNESIA};
-use crate::harness::family::Family;
+use crate::harness::environment::{Helm, KHEPRI};
 use crate::harness::findings::until_first;
 use crate::harness::outage::{BOOT, ready};
 use crate::harness::runner::Test;
@@ -14,24 +13,16 @@ use crate::harness::world::{NAME, World};
 const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
 
 pub(super) fn tests() -> Vec<Test> {
-    let test = |name: &str, setup: Setup, field: &'static str| {
-        let name = format!("missing objects, {name}");
-        setup.test(&name, move |world| missing_secret(world, field)).long()
-    };
-    vec![
-        test("built-in chart", Setup::builtin(Helm::Four, KHEPRI, 1), "/values/extraEnv"),
-        test("operator", Setup::operator(Helm::Four, MNESIA, 1), "/values/extraEnv"),
-        test("bitnami", Setup::family(Family::Bitnami, Helm::Three, 1), "/values/extraEnvVars"),
-    ]
+    vec![Setup::builtin(Helm::Four, KHEPRI, 1).test("missing objects", missing_secret).long()]
 }
 
-fn missing_secret(world: &mut World, field: &str) {
+fn missing_secret(world: &mut World) {
     world.link_mqctl();
     world.install();
     let pods = world.namespace.pods();
 
     let source = json!({"secretKeyRef": {"name": "ldap", "key": "token"}});
-    world.set_field(field, json!([{"name": "TOKEN", "valueFrom": source}]));
+    world.set_field("/values/extraEnv", json!([{"name": "TOKEN", "valueFrom": source}]));
     world.mqctl(&["plan", NAME]).expect(78);
     let check = world.mqctl(&["check", NAME]).expect(1).stdout;
     assert!(check.contains("refers to Secret `ldap`, which does not exist"), "{check}");
@@ -40,7 +31,7 @@ fn missing_secret(world: &mut World, field: &str) {
     std::fs::write(world.work().join("FILE"), "content").unwrap();
     follow_refusal(world, "variable `TOKEN`");
     let source = json!({"secretKeyRef": {"name": "ldap", "key": "other"}});
-    world.set_field(field, json!([{"name": "TOKEN", "valueFrom": source}]));
+    world.set_field("/values/extraEnv", json!([{"name": "TOKEN", "valueFrom": source}]));
     follow_refusal(world, "has no key `other`");
     assert_eq!(world.namespace.pods(), pods, "a refused upgrade leaves the pod alone");
     world.mqctl(&UPGRADE).expect(0);

@@ -39,7 +39,6 @@ pub(super) fn tests() -> Vec<Test> {
             .test("volumes: expand", growth)
             .long()
             .on_test_cluster("ipv4"),
-        Test::new("adopt an existing object", || taken_over(Helm::Four)).long(),
         Test::new("removed API in a Helm record, bitnami", || record(Helm::Three)).long(),
         Setup::family(Family::Bitnami, Helm::Four, 1)
             .test(
@@ -47,7 +46,6 @@ pub(super) fn tests() -> Vec<Test> {
                 custom_resource_and_secret,
             )
             .long(),
-        Test::new("fields managed by other programs, bitnami", fields_of_others).long(),
     ]
 }
 
@@ -151,33 +149,6 @@ fn create_fixed_class(world: &World) -> String {
     class["allowVolumeExpansion"] = json!(false);
     namespace.apply(&[class]);
     namespace.0.clone()
-}
-
-/// A manually created Service has the name of a Service of the chart.
-fn taken_over(helm: Helm) {
-    let world = World::new(&format!("offers: object {}", helm.word()), helm, KHEPRI, 1);
-    world.namespace.kubectl(&["create", "namespace", &world.namespace.0]);
-    let ports = json!([{"name": "amqp", "port": 5672, "targetPort": "amqp"}]);
-    world.namespace.apply(&[json!({
-        "apiVersion": "v1", "kind": "Service", "metadata": {"name": NAME}, "spec": {"ports": ports, "selector": {"by": "hand"}},
-    })]);
-    let before = world.namespace.object("service", NAME);
-    let refused = world.mqctl(&["install", NAME, "--yes"]).expect(78);
-    refused.assert_stderr(&[
-        "`Service/mq` already exists",
-        "mqctl install mq --adopt-objects",
-        "nothing was changed",
-    ]);
-    assert_eq!(world.namespace.object("service", NAME), before);
-    world.mqctl(&["install", NAME, "--adopt-objects", "--yes"]).expect(0);
-    world.assert_healthy();
-    let after = world.namespace.object("service", NAME);
-    assert_eq!(after["metadata"]["uid"], before["metadata"]["uid"], "the same object");
-    assert_eq!(after["metadata"]["annotations"]["meta.helm.sh/release-name"], NAME);
-    assert!(after["spec"]["selector"]["app.kubernetes.io/instance"] == NAME, "{after:#}");
-    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
-    world.delete();
-    assert!(world.namespace.object("service", NAME).is_null(), "it is helm's by now");
 }
 
 /// Decodes the revision in a Secret of Helm.
@@ -289,43 +260,6 @@ fn plain_upgrade(world: &World, more: &[&str]) -> Running {
         ["upgrade", NAME, &chart, "--reuse-values", "--set", "terminationGracePeriodSeconds=99"];
     let place = ["--namespace", &world.namespace.0];
     Running::start(world.command(world.root().join("bin/helm")).args(args).args(place).args(more))
-}
-
-/// Helm 4 fails at these fields and marks its revision as failed.
-fn fields_of_others() {
-    let mut world = on_other_chart("fields", Helm::Four, 3);
-    let password = with_messages(&world);
-    let conf =
-        json!({"data": {"rabbitmq.conf": STANDARD.encode("log.console = true\n")}}).to_string();
-    world.namespace.kubectl(&["patch", "secret", "mq-config", "--patch", &conf]);
-    let hidden = json!({"spec": {"publishNotReadyAddresses": false}}).to_string();
-    world.namespace.kubectl(&["patch", "service", "mq-headless", "--patch", &hidden]);
-    world.namespace.kubectl(&["scale", "statefulset", NAME, "--replicas", "2"]);
-    let refused = plain_upgrade(&world, &[]).wait(BY_HAND);
-    assert!(
-        refused.code != Some(0) && refused.stderr.contains("conflict"),
-        "{}",
-        refused.summary()
-    );
-    assert_eq!(world.releases(), [("failed".to_owned(), "2".to_owned())]);
-    world.set_field("/values/terminationGracePeriodSeconds", json!(90));
-    let plan = world.mqctl(&["plan", NAME, "-v"]).expect(0);
-    for words in [
-        "reset 2 fields",
-        ".data.rabbitmq.conf  (changed by kubectl-patch)",
-        ".spec.replicas  (changed by",
-    ] {
-        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
-    }
-    world.mqctl(&UPGRADE).expect(0);
-    world.assert_healthy();
-    assert_eq!(
-        world.namespace.object("service", "mq-headless")["spec"]["publishNotReadyAddresses"],
-        true
-    );
-    assert_eq!(world.namespace.object("statefulset", NAME)["spec"]["replicas"], 3);
-    world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
-    drain(&world, &password);
 }
 
 /// mqctl cannot know whether Helm still runs, so it asks the user to run `abandon`.

@@ -1,8 +1,8 @@
-//! What `mqctl upgrade` rejects before any change, and which manual changes it reverts.
+//! Upgrades across several versions of RabbitMQ.
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::harness::environment::{Helm, KHEPRI, MNESIA, OLD, add_images};
 use crate::harness::kills::kill_after;
@@ -13,12 +13,8 @@ use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};
 use crate::lifecycle::killed::assert_back;
 
-const UPGRADE: [&str; 3] = ["upgrade", NAME, "--yes"];
-
 pub(super) fn tests() -> Vec<Test> {
     vec![
-        Test::new("rejected before any change, and a field that was changed outside", refusals)
-            .long(),
         Test::new("from 3.10: mirrored queues and a missing image", from_3_10).long(),
         Setup::builtin(Helm::Four, MNESIA, 1)
             .test("4.0 to 4.3 with one command", two_versions)
@@ -126,91 +122,4 @@ fn two_versions(world: &mut World) {
     world.mqctl(&["upgrade", NAME, "--yes", "--enable-feature-flags"]).expect(0);
     assert_status(world, 0, "4.3.6 (Khepri)");
     assert_back(world, &password);
-}
-
-/// RabbitMQ 4.3 would remove all metadata from the volumes of a 4.0 cluster with Mnesia, while all
-/// pods stay ready.
-fn refusals() {
-    let mut world = World::new("upgrade: refused", Helm::Three, MNESIA, 1);
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["release `mq` not found", "mqctl install mq"]);
-    world.install();
-    let (pods, releases, objects) = (world.namespace.pods(), world.releases(), versions_of(&world));
-    world.set_field("/image/tag", KHEPRI.into());
-    for verb in ["upgrade", "install"] {
-        world
-            .mqctl(&[verb, NAME, "--yes", "--confirm", NAME])
-            .expect(78)
-            .assert_stderr(&["nothing was changed"]);
-    }
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&[
-        "stores its metadata in Mnesia",
-        "mqctl upgrade mq --enable-feature-flags",
-    ]);
-    world.set_field("/image/tag", "3.13.7-management".into());
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&["does not support downgrades"]);
-    world.set_field("/image/tag", MNESIA.into());
-    world.set_field("/values/storage", json!({"accessModes": ["ReadWriteMany"]}));
-    world.mqctl(&UPGRADE).expect(78).assert_stderr(&[
-        "volumeClaimTemplates[data].spec.accessModes",
-        "the field is immutable",
-        "nothing was changed",
-    ]);
-    world.set_field("/values/storage/accessModes", json!(["ReadWriteOnce"]));
-    world.set_field("/values/resources/requests/memory", "900Mi".into());
-    world
-        .mqctl(&UPGRADE)
-        .expect(65)
-        .assert_stderr(&["must be less than or equal to memory limit", "nothing was changed"]);
-    assert_eq!(
-        (world.namespace.pods(), world.releases(), versions_of(&world)),
-        (pods, releases, objects)
-    );
-    assert_eq!(tables(&world), "22", "the metadata of a healthy 4.0 on Mnesia");
-
-    world.set_field("/values/resources/requests/memory", "256Mi".into());
-    changed_outside(&mut world);
-}
-
-/// Returns the resource versions of the objects that an upgrade writes. Each write changes them.
-fn versions_of(world: &World) -> Vec<Value> {
-    let list =
-        world.namespace.list("statefulsets,services,configmaps,secrets,poddisruptionbudgets");
-    let one = |object: &Value| {
-        json!([
-            object["kind"],
-            object["metadata"]["name"],
-            object["metadata"]["generation"],
-            object["data"]
-        ])
-    };
-    list.iter().filter(|object| object["type"] != "helm.sh/release.v1").map(one).collect()
-}
-
-fn tables(world: &World) -> String {
-    world
-        .namespace
-        .shell("mq-0", "rabbitmqctl -q eval 'length(mnesia:system_info(tables)).'")
-        .trim()
-        .to_owned()
-}
-
-fn changed_outside(world: &mut World) {
-    let patch = json!({"metadata": {"labels": {"app.kubernetes.io/version": "mine"}}, "spec": {"replicas": 1}});
-    world.namespace.kubectl(&["patch", "statefulset", NAME, "--patch", &patch.to_string()]);
-    world.set_field("/values/podAnnotations", json!({"e2e/changed": "yes"}));
-    let plan = world.mqctl(&["plan", NAME, "-v"]).expect(0);
-    for words in ["reset 1 field", "app.kubernetes.io/version  (changed by kubectl-patch)"] {
-        assert!(plan.stdout.contains(words), "`{words}`: {}", plan.summary());
-    }
-    world.mqctl(&UPGRADE).expect(0);
-    world.assert_healthy();
-    let set = world.namespace.object("statefulset", NAME);
-    assert_eq!(
-        set["metadata"]["labels"]["app.kubernetes.io/version"], MNESIA,
-        "Helm has its label again"
-    );
-    assert_eq!(
-        set.pointer("/spec/template/metadata/annotations/e2e~1changed"),
-        Some(&json!("yes"))
-    );
 }

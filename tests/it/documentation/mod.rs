@@ -9,5 +9,6 @@ mod pages;
 mod pipelines;
 mod profile_reference;
 mod profiles;
+mod scripts;
 pub mod states;
 mod tour;

@@ -3,10 +3,10 @@
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
+use super::scripts::{TEMPLATES, example, script};
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::world::{PROFILE, World};
 use crate::program;
-use crate::scripts::{TEMPLATES, example, script};
 
 fn repository() -> World {
     let world = World::new();

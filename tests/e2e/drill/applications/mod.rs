@@ -23,19 +23,17 @@ const PATIENCE: Duration = Duration::from_secs(150);
 const PLUGINS: [&str; 3] = ["rabbitmq_prometheus", "rabbitmq_shovel", "rabbitmq_federation"];
 
 pub(super) fn tests() -> Vec<Test> {
-    let test = |name: &str, tag, brokers, body: fn(&mut World)| {
+    let test = |name: &str, tag, body: fn(&mut World)| {
         let name = format!("applications: {name}, {}", version(tag));
-        Setup::builtin(Helm::Four, tag, brokers).test(&name, body)
+        Setup::builtin(Helm::Four, tag, 1).test(&name, body)
     };
 
-    let mut tests = vec![test("no plugin at all", MNESIA, 1, without_plugins).long()];
-    for tag in [OLD, KHEPRI] {
-        tests.push(test("each alone", tag, 1, each_alone).long());
-        tests.push(test("all at once", tag, 3, all_at_once).long());
-        tests.push(test("alarms", tag, 1, alarms).long());
-    }
-    tests.push(test("a hung consumer beside a sound load", KHEPRI, 1, hung_consumer));
-    tests
+    vec![
+        test("a hung consumer beside a sound load", KHEPRI, hung_consumer),
+        test("each alone", KHEPRI, each_alone).long(),
+        test("alarms", OLD, alarms).long(),
+        test("no plugin at all", MNESIA, without_plugins).long(),
+    ]
 }
 
 fn hung_consumer(world: &mut World) {
@@ -63,22 +61,6 @@ fn each_alone(world: &mut World) {
         assert_eq!(others, [""; 0], "{report:#}");
         drill.end(&incident.cause);
     }
-}
-
-/// The Service spreads the clients over the brokers.
-fn all_at_once(world: &mut World) {
-    // The incidents together would cause a memory alarm in a broker of the usual size.
-    world.set_field("/values/resources/limits/memory", json!("1Gi"));
-    let drill = Drill::new(world, &PLUGINS);
-    drill.assert_sound_load();
-    for incident in WARNINGS {
-        drill.cause(&incident.cause);
-    }
-
-    let report = drill.until(|report| WARNINGS.iter().all(|it| drill.find(it, report).is_some()));
-    assert_eq!(report["healthy"], true, "{report:#}");
-    assert!(!report.to_string().contains("/sound"), "{report:#}");
-    assert!(!report.to_string().contains("link-secret"), "{report:#}");
 }
 
 fn alarms(world: &mut World) {

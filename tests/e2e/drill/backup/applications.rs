@@ -9,7 +9,6 @@ use crate::drill::advice::shell;
 use crate::drill::release::Release;
 use crate::harness::amqp::Broker;
 use crate::harness::findings::until_first;
-use crate::harness::kills::kill_after;
 use crate::harness::namespace::Namespace;
 use crate::harness::world::{NAME, World};
 
@@ -35,26 +34,6 @@ fn assert_login(brokers: &Namespace, shop: &Namespace) {
     let password = shop.object("secret", SECRET)["data"]["password"].take();
     let password = String::from_utf8(STANDARD.decode(password.as_str().unwrap()).unwrap()).unwrap();
     Broker::of(brokers, "mq-0", &password).with_user("orders").session(async |_| Ok(()));
-}
-
-pub(super) fn rotated_password(release: &mut Release) {
-    let world = &mut release.world;
-    let shop = add_user(world);
-    world.install();
-    world.mqctl(&CREATE).expect(0);
-    world.mqctl(&["credentials", "rotate", NAME, "--user", "orders", "--yes"]).expect(0);
-    let rotated = shop.object("secret", SECRET)["data"].take();
-
-    kill_after(world, &RESTORE, "helper pods deleted");
-    world.mqctl(&RESTORE).expect(0);
-    assert_eq!(shop.object("secret", SECRET)["data"], rotated);
-    assert_login(&world.namespace, &shop);
-
-    world.namespace.shell("mq-0", "rabbitmqctl change_password orders from-the-backup");
-    let report = until_first(world, "LOGIN-REFUSED");
-    let fix = report["findings"][0]["steps"][0]["command"].as_str().expect("a command");
-    World::run(&mut shell(world, fix)).expect(0);
-    assert_login(&world.namespace, &shop);
 }
 
 /// Production keeps running beside the copy, which uses the same profile.
@@ -84,4 +63,11 @@ pub(super) fn rehearsal(release: &mut Release) {
     on_copy(&["delete", NAME, "--purge", "--confirm", NAME]).expect(0);
     assert_eq!(shop.object("secret", SECRET), binding);
     world.mqctl(&["plan", NAME, "--detailed-exitcode"]).expect(0);
+
+    // A restore can leave the brokers with an older password than the binding has.
+    world.namespace.shell("mq-0", "rabbitmqctl change_password orders from-the-backup");
+    let report = until_first(world, "LOGIN-REFUSED");
+    let fix = report["findings"][0]["steps"][0]["command"].as_str().expect("a command");
+    World::run(&mut shell(world, fix)).expect(0);
+    assert_login(&world.namespace, &shop);
 }

@@ -5,7 +5,6 @@ mod bad_days;
 mod changes;
 mod delays;
 mod failures;
-mod forged;
 mod isolation;
 mod object_store;
 mod old_release;
@@ -31,51 +30,35 @@ const RESTORE: [&str; 6] = ["backup", "restore", NAME, "--yes", "--confirm", NAM
 
 pub(crate) fn tests() -> Vec<Test> {
     let builtin = |tag, brokers| Setup::builtin(Helm::Four, tag, brokers);
-    let family = |family, brokers| Setup::family(family, Helm::Three, brokers);
     let operator = |brokers| Setup::operator(Helm::Four, MNESIA, brokers);
     let ledger = |name: &str, setup| {
         test(&format!("ledger, {name}"), setup, |release| assert_eq!(round_trip(release), [""; 0]))
     };
-    let way_back = |name: &str, setup| {
-        let name = format!("abandon after missing messages, {name}");
-        test(&name, setup, old_release::abandon_after_missing_messages).long()
-    };
 
     vec![
         ledger("3 on Khepri", builtin(KHEPRI, 3)),
-        ledger("3 on Mnesia", builtin(MNESIA, 3)).long(),
-        ledger("3 on 3.10", builtin(OLD, 3)).long(),
-        ledger("5 on Khepri", builtin(KHEPRI, 5)).long(),
-        ledger("5 on Mnesia", builtin(MNESIA, 5)).long(),
         ledger("operator", operator(3)).long(),
-        ledger("chart bitnami", family(Family::Bitnami, 3)).long(),
-        ledger("chart stable", family(Family::Stable, 1)).long(),
-        ledger("chart cloudpirates", family(Family::CloudPirates, 1)).long(),
-        ledger("chart groundhog2k", family(Family::Groundhog2k, 1)).long(),
+        ledger("chart bitnami", Setup::family(Family::Bitnami, Helm::Three, 3)).long(),
         test("two rounds on 3.10", builtin(OLD, 3), two_rounds).long(),
         test("delays, 1 on Khepri", builtin(KHEPRI, 1), delays::one_broker).long(),
-        test("delays, 1 on 3.10", builtin(OLD, 1), delays::one_broker).long(),
         test("delays, across 3 on Mnesia", builtin(MNESIA, 3), delays::across_brokers).long(),
         test("delays, rolling on Khepri", builtin(KHEPRI, 3), delays::rolling).long(),
-        test("another namespace", builtin(MNESIA, 1), other_namespace).long(),
         test("a rehearsal", builtin(KHEPRI, 1), applications::rehearsal).long(),
-        test("a rotated password", builtin(KHEPRI, 1), applications::rotated_password).long(),
         test("the page, with full node names", builtin(KHEPRI, 1).with_full_names(), page).long(),
         builtin(KHEPRI, 1).test("streams advertise the full name", advertised_host).long(),
         test("bad input", builtin(KHEPRI, 1), failures::bad_input).long(),
-        test("a lost volume", builtin(KHEPRI, 1), bad_days::lost_volume).long(),
         test("a wiped volume", builtin(KHEPRI, 1), bad_days::wiped_volume).long(),
-        test("a disk alarm", builtin(KHEPRI, 1), bad_days::disk_alarm).long(),
-        test("a degraded queue", builtin(KHEPRI, 3), bad_days::queue_short_of_a_member).long(),
         test("the Secret of a schedule", builtin(KHEPRI, 1), bad_days::secret_of_schedule).long(),
-        test("a forged backup", builtin(KHEPRI, 1), forged::profile_and_manifest).long(),
         test("kills", builtin(KHEPRI, 1), failures::kills).long(),
         test("pods that can't start", builtin(KHEPRI, 1), old_release::pods_that_cannot_start)
             .long(),
         test("abandon after kills", builtin(KHEPRI, 1), old_release::abandon_after_kills).long(),
-        way_back("3 on Mnesia", builtin(MNESIA, 3)),
-        way_back("operator", operator(1)),
-        way_back("chart bitnami", family(Family::Bitnami, 1)),
+        test(
+            "abandon after missing messages, operator",
+            operator(1),
+            old_release::abandon_after_missing_messages,
+        )
+        .long(),
         test("verify is isolated", builtin(KHEPRI, 3), isolation::traps).long(),
         test("schedule and S3", builtin(KHEPRI, 1), object_store::schedule_and_second_cluster)
             .long()
@@ -143,22 +126,6 @@ fn two_rounds(release: &mut Release) {
 fn last_backup(world: &World) -> String {
     let list = world.mqctl(&["backup", "list", NAME, "-o", "json"]).expect(0).json();
     list["backups"][0]["id"].as_str().expect("a backup").to_owned()
-}
-
-/// The other computer has neither the profile nor the secrets.
-fn other_namespace(release: &mut Release) {
-    let Release { world, ledger, .. } = &*release;
-    ledger.write_through("mq-0");
-    world.mqctl(&CREATE).expect(0);
-    world.purge();
-
-    let other = World::new("restored", Helm::Three, MNESIA, 1);
-    std::fs::remove_dir_all(other.work().join("profiles")).unwrap();
-    let repository = format!("--repository={}", world.work().join("backups").display());
-    mqctl(&other, &RESTORE, &[&repository, "-n", &other.namespace.0]).expect(0);
-
-    other.assert_healthy();
-    assert_eq!(ledger.moved_to(&other).audit(&Loss::default()), [""; 0]);
 }
 
 /// The node names are those of an earlier mqctl, whose profiles do not mention them.

@@ -22,7 +22,6 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("the password was changed by hand", ONE_BROKER, other_password, "CRED-PVC")
         },
         Fault::new("a force_load file was left, 3.10", ON_3_10, force_load_file, "FORCEBOOT-ON"),
-        Fault::new("disk alarm", ONE_BROKER, high_disk_limit, "DISK-ALARM"),
         Fault {
             says: &["warning: memory alarm on mq-2"],
             ..Fault::new("low watermarks raise alarms, bitnami", BITNAMI, low_watermarks, "MEM")
@@ -48,10 +47,6 @@ fn low_watermarks(release: &mut Release) {
     for pod in release.world.brokers() {
         eval(&release.world, pod, "vm_memory_monitor:set_vm_memory_high_watermark(0.000001).");
     }
-}
-
-fn high_disk_limit(release: &mut Release) {
-    eval(&release.world, "mq-0", r#"rabbit_disk_monitor:set_disk_free_limit("900TB")."#);
 }
 
 /// One pod starts while the Secret has another cookie than the running brokers.

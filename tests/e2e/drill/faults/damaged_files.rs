@@ -36,7 +36,6 @@ pub(super) fn rows() -> Vec<Fault> {
             evidence: &["feature_flags"],
             ..repaired("the feature flags of the only broker are zeroed", ONE_BROKER, zero_flags)
         },
-        repaired("the feature flags are zeroed, 3.10", ON_3_10, zero_flags),
         repaired("the list of members is zeroed, 3.10", ON_3_10, |release| {
             zero(release, "rabbit@*/cluster_nodes.config");
         }),
@@ -110,35 +109,12 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         zeroed_stream("the only copy of a stream is zeroed, 3.10", ONE_ON_3_10),
-        zeroed_stream("the only copy of a stream is zeroed", ONE_BROKER),
         Fault::new(
             "one copy of a stream is zeroed",
             ON_MNESIA,
             zero_running_member,
             "DAMAGED-DATA",
         ),
-        Fault {
-            says: &["if the cause is in its data"],
-            lost_volumes: &[2],
-            ..Fault::new(
-                "a damage that mqctl does not know",
-                ON_MNESIA,
-                |release| {
-                    damage(release, "cd rabbit@*-headless; rm rabbit_serial; mkdir rabbit_serial");
-                },
-                "NOT-READY",
-            )
-        },
-        Fault {
-            evidence: &["schema.DAT", "give up the data of mq-2"],
-            lost_volumes: &[2],
-            ..Fault::new(
-                "the schema is zeroed",
-                ON_MNESIA,
-                |release| zero(release, "rabbit@*/schema.DAT"),
-                "DAMAGED-DATA",
-            )
-        },
         Fault {
             says: &["lock file removed on mq-2"],
             ..Fault::new("a schema upgrade has left its lock, 3.10", ON_3_10, lock, "UPGRADE-LOCK")

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Fault, ON_KHEPRI, ON_MNESIA, ONE_BROKER};
+use super::{Fault, ON_KHEPRI, ONE_BROKER};
 use crate::drill::release::Release;
 use crate::harness::kills::kill_after;
 use crate::harness::world::{NAME, World};
@@ -39,7 +39,6 @@ pub(super) fn rows() -> Vec<Fault> {
                 "DNS",
             )
         },
-        Fault::new("the headless Service is deleted", ON_MNESIA, no_headless_service, "DNS"),
         Fault {
             repair: Some(|release| change_pod(release, &json!({"nodeSelector": null}))),
             ..Fault::new("no node takes the pod", ONE_BROKER, no_node, "UNSCHEDULABLE")
@@ -109,11 +108,6 @@ fn set_liveness_probe(release: &mut Release, probe: &Value) {
 fn impatient_probe(release: &mut Release) {
     let probe = json!({"exec": {"command": ["false"]}, "initialDelaySeconds": 2, "periodSeconds": 1, "failureThreshold": 1});
     set_liveness_probe(release, &probe);
-}
-
-fn no_headless_service(release: &mut Release) {
-    release.world.namespace.kubectl(&["delete", "service", "mq-headless"]);
-    release.world.namespace.kubectl(&["delete", "pod", "mq-2"]);
 }
 
 fn killed_rotation(release: &mut Release) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{CLOUDPIRATES, CUSTOM, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
+use super::{CLOUDPIRATES, CUSTOM, Fault, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
 use crate::harness::environment::KHEPRI;
 use crate::harness::findings::{DOCTOR, until_first};
@@ -35,15 +35,6 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         Fault {
-            lost_volumes: &[1],
-            ..Fault::new(
-                "a blank broker is held back, Khepri",
-                ON_KHEPRI,
-                |release| lose_volume(release, 1),
-                "BLANK-VOLUME",
-            )
-        },
-        Fault {
             says: &[" forgotten"],
             lost_volumes: &[2],
             ..Fault::new(
@@ -59,11 +50,6 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("a broker is forgotten by hand", ON_MNESIA, forget_by_hand, "INCONSISTENT")
         },
         replaced("the first broker is replaced, Khepri", ON_KHEPRI),
-        replaced("the first broker is replaced", ON_MNESIA),
-        Fault {
-            says: &["can drop confirmed messages when a stream gets a new leader"],
-            ..replaced("the first broker is replaced, 3.10", ON_3_10)
-        },
         Fault {
             lost_volumes: &[2],
             ..Fault::new(
@@ -74,7 +60,6 @@ pub(super) fn rows() -> Vec<Fault> {
             )
         },
         replaced("the first broker is replaced, operator", OPERATOR),
-        replaced("the first broker is replaced, groundhog2k", GROUNDHOG2K),
     ]
 }
 

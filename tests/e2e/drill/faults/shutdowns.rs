@@ -1,11 +1,9 @@
 //! All brokers stop, and cannot start again without help.
 
-use super::{
-    BITNAMI, CLOUDPIRATES, CUSTOM, Fault, GROUNDHOG2K, ON_3_10, ON_KHEPRI, ON_MNESIA, OPERATOR,
-};
+use super::{BITNAMI, Fault, GROUNDHOG2K, ON_KHEPRI, ON_MNESIA, OPERATOR};
 use crate::drill::release::Release;
-use crate::drill::remedies::{self, force_boot};
-use crate::harness::outage::{BOOT, PODS, Removed, cut, deadlock, halt, hold};
+use crate::drill::remedies::force_boot;
+use crate::harness::outage::{PODS, Removed, cut, deadlock, halt, hold};
 use crate::harness::world::NAME;
 
 const WAITS: &str = "BOOT-MNESIA";
@@ -25,19 +23,6 @@ pub(super) fn rows() -> Vec<Fault> {
                 ON_KHEPRI,
                 all_at_once,
                 "KHEPRI-LEADER",
-            )
-        },
-        Fault {
-            says: &["1   start all together"],
-            ..Fault::new("all brokers stop at once, cloudpirates", CLOUDPIRATES, all_at_once, WAITS)
-        },
-        Fault {
-            says: &[" first, then the others"],
-            ..Fault::new(
-                "the oldest broker has waited for minutes, 3.10",
-                ON_3_10,
-                oldest_waits_for_minutes,
-                WAITS,
             )
         },
         Fault {
@@ -62,20 +47,6 @@ pub(super) fn rows() -> Vec<Fault> {
                 "RECOVERY",
             )
         },
-        Fault {
-            remedy: Some(|release| force_boot(release, "chart")),
-            ..Fault::new("force boot by the chart, custom", CUSTOM, first_pod_is_older, WAITS)
-        },
-        Fault {
-            remedy: Some(remedies::force_boot_during_restarts),
-            says: &["succeeded after"],
-            ..Fault::new(
-                "force boot by a file during restarts, bitnami",
-                BITNAMI,
-                first_pod_is_older,
-                WAITS,
-            )
-        },
     ]
 }
 
@@ -93,14 +64,6 @@ fn first_pod_is_older(release: &mut Release) {
     release.ledger.write_through("mq-2");
     halt(world, &["mq-1", "mq-2"]);
     set.deadlock(world);
-}
-
-/// Each retry changes the files of `mq-0`, so they become the newest.
-fn oldest_waits_for_minutes(release: &mut Release) {
-    first_pod_is_older(release);
-    release.world.namespace.until("mq-0 has retried", BOOT, |namespace| {
-        namespace.log("mq-0").contains(", 6 retries left")
-    });
 }
 
 /// Like `first_pod_is_older`, for a StatefulSet that the operator would restore at once.

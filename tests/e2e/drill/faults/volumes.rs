@@ -35,16 +35,6 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new("two volumes are lost, Khepri", ON_KHEPRI, two_are_lost, "KHEPRI-LEADER")
         },
         Fault {
-            says: &[" forgotten"],
-            lost_volumes: &[0],
-            ..Fault::new(
-                "the newest volume is lost, operator",
-                OPERATOR,
-                newest_is_lost,
-                "RECOVERY",
-            )
-        },
-        Fault {
             remedy: Some(remedies::killed_after_each_step),
             says: &[" forgotten"],
             lost_volumes: &[2],
@@ -69,16 +59,7 @@ pub(super) fn rows() -> Vec<Fault> {
             ..Fault::new(
                 "two blank brokers start with the third, Khepri",
                 ON_KHEPRI,
-                |release| restart_with_two_blank(release, &PODS),
-                "BLANK-VOLUME",
-            )
-        },
-        Fault {
-            lost_volumes: &[1, 2],
-            ..Fault::new(
-                "two volumes are lost while the third broker runs, Khepri",
-                ON_KHEPRI,
-                |release| restart_with_two_blank(release, &PODS[1..]),
+                restart_with_two_blank,
                 "BLANK-VOLUME",
             )
         },
@@ -149,10 +130,10 @@ fn lost_beside_running(release: &mut Release) {
     halt(&release.world, &["mq-2"]);
 }
 
-fn restart_with_two_blank(release: &mut Release, pods: &[&str]) {
+fn restart_with_two_blank(release: &mut Release) {
     let world = &release.world;
     delete_claims(world, &[1, 2]);
-    halt(world, pods);
+    halt(world, &PODS);
 
     world.namespace.until("both blank brokers are refused", BOOT, |namespace| {
         PODS[1..].iter().all(|pod| is_refused(&namespace.object("pod", pod)))

@@ -1,4 +1,4 @@
-//! What the examples of pipelines run: for the fast tests and for those on a cluster.
+//! Reads the scripts in the pipeline examples.
 
 use std::path::Path;
 
