@@ -11,7 +11,7 @@ use super::table::{
     OWN_VOLUMES, PasswordRule, PluginFormat, ShortcutValues, VolumePaths, ignored, key, repository,
     reserved,
 };
-use super::translation::Rule::{Configuration, Environment, Line, To};
+use super::translation::Rule::{Configuration, Environment, To};
 use super::translation::{Rows, TranslationSpec};
 use crate::chart::version::{ALL, NONE, before, between};
 

@@ -10,10 +10,12 @@ use crate::error::exit_code::ExitCode;
 use crate::helm::HelmRelease;
 use crate::live::journal::Problem;
 use crate::live::observe::permissions::{ABANDON_PERMISSIONS, LEASE_PERMISSIONS, STOP_PERMISSIONS};
-use crate::live::observe::{StateQuery, require_permissions_for, require_permissions_in, require_readable_journal};
+use crate::live::observe::{
+    StateQuery, require_permissions_for, require_permissions_in, require_readable_journal,
+};
 use crate::live::state::helm_records;
 use crate::live::{self, Live, discovery};
-use crate::operations::{backup, credentials, restore, recovery};
+use crate::operations::{backup, credentials, recovery, restore};
 use crate::profile::Release;
 use crate::rabbitmq::{self, BrokerStatus};
 use crate::system::secret::SecretStore;

@@ -12,7 +12,9 @@ use super::planner::{self, Additions};
 use super::release_change::{Operation, OptIns, ReleaseChange};
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{recreate_statefulset, secret_values};
-use super::{network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path};
+use super::{
+    network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path,
+};
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -25,7 +27,10 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::Live;
 use crate::live::credentials::{self, ResolvedCredentials, users};
-use crate::live::observe::permissions::{EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS, install_permissions};
+use crate::live::observe::permissions::{
+    EXPOSE_PERMISSIONS, REBUILD_PERMISSIONS, RECREATE_PERMISSIONS, STOP_PERMISSIONS,
+    install_permissions,
+};
 use crate::live::observe::{StateQuery, require_can_change, require_permissions_for};
 use crate::live::preview::{chart_match, require_accepted};
 use crate::live::state::{BrokerSet, Existence, helm_records};
@@ -443,8 +448,10 @@ fn plan_additions<'a>(
         && (change.opt_ins.without_chart || planner::is_unchanged(change, &change.values()));
     if profile.tls_secret().is_some() && may_have_no_steps {
         let login = tls_login::log_in(&profile.credentials.username);
-let reply = context.tools.run(&login.on(target, &names.pods[0]), &change.credentials.secrets)?;
-additions.fails_tls_login = !matches!(login.read(&reply), Ok(TlsLogin::Accepted(_) | TlsLogin::Untested(_)));
+        let reply =
+            context.tools.run(&login.on(target, &names.pods[0]), &change.credentials.secrets)?;
+        additions.fails_tls_login =
+            !matches!(login.read(&reply), Ok(TlsLogin::Accepted(_) | TlsLogin::Untested(_)));
     }
 
     // A problem with a binding must not block a plan that may end an outage.

@@ -167,7 +167,7 @@ mod tests {
 
     use super::*;
     use crate::chart::{
-        ChartFamily, ChartLocation, ChartRef, Contents, ExternalChart, ValuesLayout,
+        ChartFamily, ChartLocation, ChartRef, Contents, ExternalChart,
     };
     use crate::profile;
 
@@ -176,7 +176,7 @@ mod tests {
             location: ChartLocation::Local("charts/mq".into()),
             name: "rabbitmq".into(),
             version: version.into(),
-            dialect: ValuesLayout::Family(family),
+            family,
             metadata_error: None,
             contents: Contents::default(),
         })

@@ -10,7 +10,6 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use crate::canaries;
-use crate::charts::custom;
 use crate::credentials::bindings;
 use crate::doctor::scenarios::{FOLDER, recorded};
 use crate::doctor::{probed, without_image};

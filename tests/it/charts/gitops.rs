@@ -3,7 +3,6 @@
 use insta::assert_snapshot;
 use serde_json::json;
 
-use super::custom;
 use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{PROFILE, World};
 

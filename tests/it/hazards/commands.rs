@@ -8,7 +8,7 @@ use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 use crate::lifecycle::scale::with_messages;
 use crate::{
-    applications, backup, credentials, doctor, expose, messages, migrate, recover, upgrade,
+    applications, backup, doctor, expose, messages, migrate, recover, upgrade,
 };
 
 #[derive(Clone, Copy, PartialEq)]

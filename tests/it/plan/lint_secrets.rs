@@ -3,7 +3,6 @@
 use mqctl::diagnosis::lint::{Manifests, forecast};
 use mqctl::error::code::ErrorCode;
 use mqctl::kube::target::Target;
-use mqctl::system::secret::SecretKind;
 use serde_json::{Value, json};
 
 use crate::plan::lint::{ASKED, broker, objects, told};

@@ -10,7 +10,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use insta::assert_snapshot;
-use serde_json::Value;
 
 use crate::harness::objects::{COOKIE, PASSWORD};
 use crate::harness::transcript::Transcript;

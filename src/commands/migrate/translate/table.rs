@@ -6,7 +6,7 @@
 //! groundhog2k 2.3.6.
 
 use crate::chart::families::translation::Rows;
-use crate::chart::families::translation::Rule::{Environment, Line, Ports, To};
+use crate::chart::families::translation::Rule::{Environment, Ports, To};
 use crate::text::mqctl;
 
 /// Values with the same path and meaning in all charts.

@@ -15,14 +15,14 @@ use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::backup::BackupNote;
 use crate::operations::backup::archive::{self, Mount};
-use crate::operations::backup::counts::{STOPPING_SECONDS, self};
+use crate::operations::backup::counts::{self, STOPPING_SECONDS};
 use crate::operations::backup::delays::{self, Flow};
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, Entry, MANIFEST, Repository};
-use crate::rabbitmq::{pod_of, membership};
-use crate::rabbitmq::queues::QueueType;
-use crate::ui::output::format_bytes;
 use crate::rabbitmq::message_counts::{Census, CountedQueue};
+use crate::rabbitmq::queues::QueueType;
+use crate::rabbitmq::{membership, pod_of};
+use crate::ui::output::format_bytes;
 
 /// Messages per second that a consumer may take although it was idle whenever mqctl looked.
 const IDLE_RATE: u64 = 2;

@@ -7,21 +7,23 @@ use anyhow::Result;
 
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::DriftKind;
-use crate::engine::execution::{Execution, CONTINUE};
+use crate::engine::execution::{CONTINUE, Execution};
 use crate::engine::{Impact, Step, Task};
 use crate::error::{ErrorKind, Failure};
+use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::credentials::users::UserState;
 use crate::operations::credentials::user_passwords;
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::connections::{ClientFilter, may_restrict};
-use crate::rabbitmq::users::{self, ApplicationUser, ExistingUser, Passwords, UserReport, VhostPermission};
+use crate::rabbitmq::users::{
+    self, ApplicationUser, ExistingUser, Passwords, UserReport, VhostPermission,
+};
 use crate::system::units::count;
 use crate::text::Text;
-use crate::kube::kubectl;
-use crate::rabbitmq::broker::Call;
 
 /// The steps that store the generated passwords, and then write the users.
 pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
