@@ -16,7 +16,6 @@ use crate::helm::{self, ChartSource};
 use crate::kube::kubectl;
 use crate::system::input_file;
 use crate::system::process::{CommandOutput, CommandRunner, Program};
-use crate::system::secret::SecretStore;
 use crate::text::{Command, Text, text};
 use crate::ui::output;
 use crate::ui::prompt::{self, Interactivity};
@@ -88,11 +87,7 @@ impl ChartLookup<'_> {
             version: request.version.clone().filter(|_| request.location.is_remote()),
         };
         let commands = [helm::show("chart", &source), helm::show("values", &source)];
-        let replies = self
-            .tools
-            .run_all(&commands, &SecretStore::default())
-            .into_iter()
-            .collect::<Result<Vec<_>>>()?;
+        let replies = self.tools.run_all(&commands).into_iter().collect::<Result<Vec<_>>>()?;
         if let Some(refused) = replies.iter().find(|reply| !reply.success()) {
             return Err(helm_error(request, refused));
         }

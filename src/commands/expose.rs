@@ -17,7 +17,6 @@ use crate::live::observe::{StateQuery, require_can_change, require_permissions};
 use crate::operations::expose::{open_users, planner};
 use crate::profile::exposure::{self, ExposedPort, Exposure, ServiceType, SourceRange};
 use crate::profile::{Profile, Release};
-use crate::system::secret::SecretStore;
 use crate::system::units;
 use crate::text::{Text, mqctl};
 
@@ -91,7 +90,7 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
 
     if args.remove {
         require_permissions(&state, target)?;
-        return context.run_plan(&planner::remove(&input), &mut SecretStore::default());
+        return context.run_plan(&planner::remove(&input));
     }
 
     require_can_change(&state, target)?;
@@ -104,7 +103,7 @@ pub(crate) fn run(args: &ExposeArgs, context: &Context) -> Result<ExitCode> {
             mqctl!["upgrade"]
         )));
     }
-    context.run_plan(&plan, &mut SecretStore::default())
+    context.run_plan(&plan)
 }
 
 /// Combines the flags with the profile. A flag overrides the same key of the profile.

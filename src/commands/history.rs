@@ -11,7 +11,6 @@ use crate::live::observe::{StateQuery, require_readable_journal};
 use crate::live::state::Unfinished;
 use crate::live::{Live, discovery};
 use crate::profile::Release;
-use crate::system::secret::SecretStore;
 use crate::text::{Style, Text};
 use crate::ui::output::{self, format_age};
 use crate::ui::page::{Page, Table};
@@ -41,7 +40,7 @@ pub(crate) fn run(args: &HistoryArgs, context: &Context) -> Result<ExitCode> {
 
     // Like `status`, this works without the permission to read Secrets.
     let query = StateQuery::new(&release, &[]);
-    let reply = context.tools.run(&query.get(), &SecretStore::default())?;
+    let reply = context.tools.run(&query.get())?;
     let (state, _refused) = query.read_objects(&reply, &[])?;
 
     let mut live = Live::new(&release, state);

@@ -41,5 +41,5 @@ pub(crate) fn run(args: &RestartArgs, context: &Context) -> Result<ExitCode> {
     require_permissions_for(plan.ops(), &live, &release.target)?;
 
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut live)?;
-    context.run_plan(&plan, &mut credentials.secrets)
+    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
 }

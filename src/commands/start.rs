@@ -40,5 +40,5 @@ pub(crate) fn run(args: &StartArgs, context: &Context) -> Result<ExitCode> {
     require_permissions_for(plan.ops(), &live, target)?;
 
     let mut credentials = credentials::check_against_cluster(local, profile, &mut live)?;
-    context.run_plan(&plan, &mut credentials.secrets)
+    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
 }

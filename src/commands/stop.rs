@@ -8,7 +8,6 @@ use crate::error::exit_code::ExitCode;
 use crate::live::discovery;
 use crate::operations::lifecycle::observe;
 use crate::operations::lifecycle::stop::plan_stop;
-use crate::system::secret::SecretStore;
 
 /// Stop all brokers and keep the release and its data
 ///
@@ -34,5 +33,5 @@ pub(crate) fn run(args: &StopArgs, context: &Context) -> Result<ExitCode> {
     context.require_tools_for(&release.target)?;
     let live = observe(context, &release)?;
 
-    context.run_plan(&plan_stop(context, &live)?, &mut SecretStore::default())
+    context.run_plan(&plan_stop(context, &live)?)
 }

@@ -9,7 +9,6 @@ use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::{kubectl, version};
 use crate::system::process::{CommandOutput, Program};
-use crate::system::secret::SecretStore;
 use crate::ui::output;
 use crate::ui::page::Table;
 
@@ -20,7 +19,7 @@ pub struct VersionArgs {}
 
 pub(crate) fn run(context: &Context) -> ExitCode {
     let calls = [helm::version(), version::version()];
-    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = context.tools.run_all(&calls);
     let mut replies = replies.into_iter().map(|reply| reply.ok().filter(CommandOutput::success));
     let helm = replies.next().flatten().map(|reply| reply.stdout.trim().to_owned());
     let kubectl = replies.next().flatten().and_then(|reply| client_version(&reply));

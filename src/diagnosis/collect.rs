@@ -75,7 +75,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
         logs
     } else {
         let of_others = kubectl::logs(&state.reachable(target), Some(LOG_LINES));
-        &context.tools.run(&of_others, &SecretStore::default())?
+        &context.tools.run(&of_others)?
     };
     failed.extend(unread::logs_failure(logs, &state.pods, &names.container));
 
@@ -93,8 +93,7 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     if state.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
         // This copy shows who scaled the StatefulSet. It is first, because the rules use the first
         // object of a name.
-        let reply =
-            context.tools.run(&kubectl::get_with_managers(target), &SecretStore::default())?;
+        let reply = context.tools.run(&kubectl::get_with_managers(target))?;
         objects.splice(0..0, kubectl::items(&reply));
     }
 

@@ -33,7 +33,7 @@ pub(crate) struct Execution<'a> {
 impl Execution<'_> {
     /// Runs a command, and returns its output even if the command fails.
     pub(crate) fn run(&self, call: &CommandSpec) -> Result<CommandOutput> {
-        self.context.tools.run(call, self.secrets)
+        self.context.tools.run_with_secrets(call, self.secrets)
     }
 
     /// Runs a command that must succeed. If an older Helm refuses it, the command runs again in

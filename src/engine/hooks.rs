@@ -10,7 +10,6 @@ use crate::helm::hooks::{self, Hook, RevisionHooks};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::system::secret::SecretStore;
 
 /// The release that the operation changes through Helm.
 pub(super) fn helm_target(op: &Op, plan_target: &Target) -> Option<Target> {
@@ -18,7 +17,7 @@ pub(super) fn helm_target(op: &Op, plan_target: &Target) -> Option<Target> {
 }
 
 pub(super) fn read(context: &Context, call: &CommandSpec) -> Result<CommandOutput> {
-    let reply = context.tools.run(call, &SecretStore::default())?;
+    let reply = context.tools.run(call)?;
     context.stop_if_interrupted()?;
     Ok(reply)
 }

@@ -285,7 +285,7 @@ impl<'a> Writer<'a> {
             None => kubectl::create_any(self.target, vec![StdinPart::Text(manifest.to_string())]),
         };
 
-        let reply = self.context.tools.run(&call, &SecretStore::default())?;
+        let reply = self.context.tools.run(&call)?;
         let Some(written) = kubectl::items(&reply).pop().filter(|_| reply.success()) else {
             return Err(kubectl::from_output("write the journal", &reply).into());
         };
@@ -295,7 +295,7 @@ impl<'a> Writer<'a> {
 
     fn fetch(&mut self) -> Result<()> {
         let get = kubectl::get(self.target, &[format!("configmap/{}", self.request.journal_name)]);
-        let reply = self.context.tools.run(&get, &SecretStore::default())?;
+        let reply = self.context.tools.run(&get)?;
         if !reply.success() || !kubectl::is_whole(&reply) {
             return Err(kubectl::from_output("read the journal", &reply).into());
         }

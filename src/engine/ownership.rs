@@ -11,7 +11,6 @@ use crate::kube::kubectl;
 use crate::kube::owner::{Affected, MANAGED_BY, Owners};
 use crate::kube::target::INSTANCE;
 use crate::live::observe::readable::require_whole;
-use crate::system::secret::SecretStore;
 use crate::text::printable::one_line;
 
 /// Returns the plan without the deletions of other people's objects, which would otherwise keep a
@@ -49,7 +48,7 @@ fn fetch_unknown_owners(context: &Context, plan: &mut Plan) -> Result<()> {
         names.dedup();
 
         let get = kubectl::get(target, &names);
-        let reply = context.tools.run(&get, &SecretStore::default())?;
+        let reply = context.tools.run(&get)?;
         context.stop_if_interrupted()?;
         if !reply.success() {
             return Err(kubectl::from_output("kubectl get", &reply).into());

@@ -24,7 +24,16 @@ impl Context {
     /// Executes a plan: prints it, asks for confirmation, runs the steps and prints the report.
     /// With `--dry-run` or without steps, only prints the plan. Commands call this instead of
     /// handling `--dry-run`, confirmation and output themselves.
-    pub(crate) fn run_plan(&self, plan: &Plan, secrets: &mut SecretStore) -> Result<ExitCode> {
+    pub(crate) fn run_plan(&self, plan: &Plan) -> Result<ExitCode> {
+        self.run_plan_with_secrets(plan, &mut SecretStore::default())
+    }
+
+    /// Like `run_plan`, for a plan whose steps use secrets or generate them.
+    pub(crate) fn run_plan_with_secrets(
+        &self,
+        plan: &Plan,
+        secrets: &mut SecretStore,
+    ) -> Result<ExitCode> {
         self.run_renewable_plan(plan, secrets, None)
     }
 
@@ -66,7 +75,12 @@ impl Context {
     /// Executes a plan of a command that prints another result, such as the evidence of
     /// `mqctl recover --evidence-only`. Messages about the plan go to stderr, so that stdout
     /// contains only that result.
-    pub(crate) fn run_secondary_plan(
+    pub(crate) fn run_secondary_plan(&self, plan: &Plan) -> Result<ExitCode> {
+        self.run_secondary_plan_with_secrets(plan, &mut SecretStore::default())
+    }
+
+    /// Like `run_secondary_plan`, for a plan whose steps use secrets or generate them.
+    pub(crate) fn run_secondary_plan_with_secrets(
         &self,
         plan: &Plan,
         secrets: &mut SecretStore,

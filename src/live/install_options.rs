@@ -11,7 +11,6 @@ use crate::kube::kubectl::{self, VersionInfo, Versions};
 use crate::kube::objects;
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandRunner};
-use crate::system::secret::SecretStore;
 
 /// The first version in which `apply --server-side` is not a beta feature.
 const OLDEST_KUBECTL: MinorVersion = MinorVersion(1, 22);
@@ -70,7 +69,7 @@ pub(crate) fn fetch(tools: &CommandRunner, target: &Target) -> InstallOptions {
         kubectl::versions(target),
         helm::version(),
     ];
-    match tools.run_all(&calls, &SecretStore::default()).as_slice() {
+    match tools.run_all(&calls).as_slice() {
         [objects, versions, helm] => parse(objects, versions, helm),
         _ => InstallOptions::default(),
     }

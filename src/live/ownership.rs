@@ -15,7 +15,6 @@ use crate::kube::objects::{self, annotation};
 use crate::kube::owner::MANAGED_BY;
 use crate::kube::target::Target;
 use crate::system::process::{CommandRunner, StdinPart};
-use crate::system::secret::SecretStore;
 
 /// The annotations by which Helm recognizes the objects of a release.
 const RELEASE: &str = "meta.helm.sh/release-name";
@@ -88,7 +87,7 @@ pub(crate) fn fetch_conflicts(
     }
 
     // Helm itself reports objects that the user may not read or whose kind does not exist.
-    let reply = tools.run(&kubectl::get(target, &names), &SecretStore::default())?;
+    let reply = tools.run(&kubectl::get(target, &names))?;
     let live: Vec<Value> = kubectl::items(&reply)
         .into_iter()
         .filter(|object| !belongs_to_release(object, target))
@@ -109,7 +108,7 @@ pub(crate) fn fetch_conflicts(
         |object: &&Value| all.iter().any(|conflict| conflict.object == object_name(object));
     let desired = with_helm_metadata(target, desired.iter().filter(exists).cloned().collect());
     let dry_run = kubectl::dry_run_apply(target, vec![StdinPart::Text(desired.clone())], true);
-    let rejection = refused(&tools.run(&dry_run, &SecretStore::default())?);
+    let rejection = refused(&tools.run(&dry_run)?);
     Ok(Conflicts { all, desired, rejection })
 }
 
@@ -139,7 +138,7 @@ fn owner(tools: &CommandRunner, target: &Target, object: &Value) -> Result<Owner
     }
 
     let other = Target { release: release.to_owned(), ..target.clone() };
-    let listed = tools.run(&helm::list(&other), &SecretStore::default())?;
+    let listed = tools.run(&helm::list(&other))?;
     let is_deleted = listed.success() && helm::read_list(&listed)?.is_none();
     Ok(if is_deleted {
         Owner::DeletedRelease(release.to_owned())

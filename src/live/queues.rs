@@ -5,7 +5,6 @@ use anyhow::Result;
 use crate::context::Context;
 use crate::profile::Release;
 use crate::rabbitmq::queues::{self, ClusterQueues};
-use crate::system::secret::SecretStore;
 
 /// Asks the broker in this pod for all queues. The inner error is the reason why they are unknown.
 pub(crate) fn fetch_queues(
@@ -14,7 +13,7 @@ pub(crate) fn fetch_queues(
     pod: Option<&str>,
 ) -> Result<Result<ClusterQueues, String>> {
     let Some(pod) = pod else { return Ok(Err("no broker is ready".to_owned())) };
-    let reply = context.tools.run(&queues::list(&release.target, pod), &SecretStore::default())?;
+    let reply = context.tools.run(&queues::list(&release.target, pod))?;
     context.stop_if_interrupted()?;
 
     Ok(queues::read(&reply).and_then(|cluster| match cluster.silent.first() {

@@ -265,7 +265,7 @@ impl<T: DeserializeOwned> Call<T> {
         target: &Target,
         pod: &str,
     ) -> Result<Answer<T>> {
-        let reply = tools.run(&self.on(target, pod), &SecretStore::default())?;
+        let reply = tools.run(&self.on(target, pod))?;
         tools.stop_if_interrupted()?;
         Ok(read(&reply))
     }
@@ -280,7 +280,7 @@ impl<T: DeserializeOwned> Call<T> {
     ) -> Result<Vec<(String, Answer<T>)>> {
         let pods: Vec<String> = pods.into_iter().map(|pod| pod.as_ref().to_owned()).collect();
         let commands: Vec<_> = pods.iter().map(|pod| self.on(target, pod)).collect();
-        let replies = tools.run_all(&commands, secrets);
+        let replies = tools.run_all_with_secrets(&commands, secrets);
         tools.stop_if_interrupted()?;
 
         pods.into_iter().zip(replies).map(|(pod, reply)| Ok((pod, read(&reply?)))).collect()
@@ -295,7 +295,7 @@ impl<T: DeserializeOwned> Call<T> {
         operation: &str,
     ) -> Result<T> {
         // A change that went through is reported even after an interruption.
-        let reply = tools.run(&self.on(target, pod), &SecretStore::default())?;
+        let reply = tools.run(&self.on(target, pod))?;
         if !reply.success() {
             tools.stop_if_interrupted()?;
             return Err(failure(operation, &reply).into());

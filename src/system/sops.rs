@@ -9,7 +9,6 @@ use zeroize::Zeroizing;
 use super::atomic_file::TemporaryFile;
 use super::input_file::{self, Kind};
 use super::process::{CommandRunner, CommandSpec, Program, StdinPart};
-use super::secret::SecretStore;
 use super::yaml;
 use crate::error::{ErrorKind, Failure};
 use crate::text::printable::one_line;
@@ -65,7 +64,7 @@ fn run(
     args.extend(operands);
 
     let call = CommandSpec::new(Program::Named("sops".to_owned()), args).with_stdin(input);
-    let reason = match CommandRunner::default().run(&call, &SecretStore::default()) {
+    let reason = match CommandRunner::default().run(&call) {
         Ok(reply) if reply.success() => return Ok(reply.stdout),
         Ok(reply) => one_line(reply.stderr.lines().next().unwrap_or("it does not answer")),
         Err(error) => error.to_string(),

@@ -59,10 +59,10 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
     if is_locked && live.operation().is_some() {
         let plan = planner::stop_holder(&live, context.now());
         if context.globals.dry_run {
-            return context.run_plan(&plan, &mut SecretStore::default());
+            return context.run_plan(&plan);
         }
 
-        let exit_code = context.run_secondary_plan(&plan, &mut SecretStore::default())?;
+        let exit_code = context.run_secondary_plan(&plan)?;
         if exit_code != ExitCode::Success {
             return Ok(exit_code);
         }
@@ -88,7 +88,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         Some(OperationKind::MoveVolumes) => backup::move_volumes::settle(context, &release)?,
         _ => return undo(context, live),
     };
-    context.run_plan(&Plan { command: "abandon", ..plan }, &mut SecretStore::default())
+    context.run_plan(&Plan { command: "abandon", ..plan })
 }
 
 fn observe(context: &Context, release: &Release) -> Result<Live> {
@@ -102,7 +102,7 @@ fn replace_journal(context: &Context, live: &Live, problem: &Problem) -> Result<
     let Release { profile, target, names } = live.release();
     match problem {
         Problem::Damaged(_) | Problem::Newer(_) => {
-            context.run_plan(&planner::replace_journal(live, problem), &mut SecretStore::default())
+            context.run_plan(&planner::replace_journal(live, problem))
         }
         Problem::Foreign | Problem::Unverified(_) => {
             Err(problem.refusal(target, &names.journal, &profile.name).into())
@@ -126,7 +126,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     if plan.steps.is_empty()
         && let Some(plan) = backup::verify::abandon(context, &release)?
     {
-        return context.run_plan(&Plan { command: "abandon", ..plan }, &mut SecretStore::default());
+        return context.run_plan(&Plan { command: "abandon", ..plan });
     }
 
     // A restore that has ended with missing messages can still be undone.
@@ -143,7 +143,7 @@ fn undo(context: &Context, mut live: Live) -> Result<ExitCode> {
     if !live.secret_annotations.exists && planner::restarts_brokers(&live) {
         secrets = live::credentials::local(context, &release.profile)?.secrets;
     }
-    context.run_plan(&plan, &mut secrets)
+    context.run_plan_with_secrets(&plan, &mut secrets)
 }
 
 /// A deploy with fewer brokers may have stopped one within its pod. Only the brokers can tell.

@@ -12,7 +12,6 @@ use crate::live::{credentials, discovery};
 use crate::operations::backup::create::{
     BackupRequest, abandon, health, observe, plan, start_again,
 };
-use crate::system::secret::SecretStore;
 use crate::text::{mqctl, text};
 use crate::ui::output;
 
@@ -51,11 +50,11 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     // This comes before the repository, whose problems must not keep a broker stopped.
     let is_interrupted = live.journal.operation_kind() == Some(OperationKind::Backup);
     if is_interrupted && context.globals.dry_run {
-        return context.run_plan(&start_again(context, &live), &mut SecretStore::default());
+        return context.run_plan(&start_again(context, &live));
     }
     if is_interrupted {
         let plan = start_again(context, &live);
-        let exit_code = context.run_secondary_plan(&plan, &mut SecretStore::default())?;
+        let exit_code = context.run_secondary_plan(&plan)?;
         if exit_code != ExitCode::Success {
             return Ok(exit_code);
         }
@@ -73,7 +72,7 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     let request =
         BackupRequest { is_cold: args.cold, keep: args.keep, repository_flag: args.place.flag() };
     let plan = plan(&request, context, &live, &health, repository, &secrets)?;
-    let exit_code = context.run_plan(&plan, &mut secrets)?;
+    let exit_code = context.run_plan_with_secrets(&plan, &mut secrets)?;
     if exit_code != ExitCode::Success {
         let has_started = context.clean_up(|| abandon(context, &release));
         if !has_started {

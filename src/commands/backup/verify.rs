@@ -15,7 +15,6 @@ use crate::operations::backup::verify::{
     delete_namespace, fetch_pull_secrets, image, scratch, steps,
 };
 use crate::profile::Release;
-use crate::system::secret::SecretStore;
 use crate::text::{mqctl, text};
 use crate::ui::output;
 
@@ -62,7 +61,7 @@ pub(super) fn run(args: &VerifyArgs, context: &Context) -> Result<ExitCode> {
         ..plan_of(steps(&release, &backup, pull_secrets, is_familiar))
     };
 
-    let exit_code = context.run_plan(&plan, &mut SecretStore::default())?;
+    let exit_code = context.run_plan(&plan)?;
     let has_ended = matches!(exit_code, ExitCode::Success | ExitCode::PartialFailure);
     if !has_ended && !context.clean_up(|| Ok(clean_up.clone())) {
         let abandon = mqctl!["abandon", live.profile.name];

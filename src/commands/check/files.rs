@@ -91,9 +91,8 @@ impl ProfileCheck {
         let real_path = secrets_file::real_path(&secrets_path);
         let secrets_path = real_path.as_ref().cloned().unwrap_or(secrets_path);
         let secrets = real_path.and_then(|path| secrets_file::read_file(&path));
-        let is_tracked =
-            git::is_tracked(tools.run(&git::tracked(&secrets_path), &SecretStore::default()))
-                .filter(|_| !sops::is_encrypted(&secrets_path));
+        let is_tracked = git::is_tracked(tools.run(&git::tracked(&secrets_path)))
+            .filter(|_| !sops::is_encrypted(&secrets_path));
 
         Self { path, profile, secrets_path, secrets, sources, definitions, is_tracked }
     }

@@ -21,7 +21,6 @@ use crate::live::references::{self, Planned};
 use crate::live::state::{ClusterState, Existence};
 use crate::operations::deploy::preconditions;
 use crate::profile::{self, Release, draft};
-use crate::system::secret::SecretStore;
 use crate::text::{Text, mqctl, text};
 use crate::ui::output;
 use page::Status::{Failed, Passed, Skipped, Unknown};
@@ -191,7 +190,7 @@ fn check_permissions(
     }
 
     let reviews = permissions::access_reviews(&release.target, &needed);
-    let reply = context.tools.run(&reviews, &SecretStore::default())?;
+    let reply = context.tools.run(&reviews)?;
     let state = ClusterState { denied: permissions::denied(&reply), ..ClusterState::default() };
     if let Err(error) = observe::require_permissions_in(&needed, &state, &release.target) {
         return Ok(Outcome::from_error(Failed, &error));
@@ -247,7 +246,7 @@ fn check_admission(
     };
 
     let dry_run = preview::dry_run_install(&release.target, state.namespace, objects);
-    let reply = context.tools.run(&dry_run, &SecretStore::default())?;
+    let reply = context.tools.run(&dry_run)?;
     if let Some(failure) = preview::install_rejection(&reply, state.namespace) {
         return Ok(Outcome::from_error(Failed, &context.advise(failure.into())));
     }

@@ -17,7 +17,6 @@ use crate::live::applications::Applications;
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::traffic::{Client, ClientId, Counter, Part, QueueSelection, TrafficQuery};
-use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, format_number, format_rate, named};
 use crate::ui::page::{Page, Table};
@@ -77,7 +76,7 @@ fn fetch_refused_logins(
     pods: &[String],
 ) -> Result<Vec<ClientId>> {
     let call = kubectl::logs(&release.target, Some(LOG_LINES));
-    let logs = context.tools.run(&call, &SecretStore::default())?;
+    let logs = context.tools.run(&call)?;
     let now = Timestamp(context.now().as_second());
 
     let mut refused = Vec::new();

@@ -12,7 +12,6 @@ use crate::live::state::BrokerPod;
 use crate::profile::Release;
 use crate::system::atomic_file::{self, Readers};
 use crate::system::digest;
-use crate::system::secret::SecretStore;
 
 /// Saves `ca.crt` in mqctl's cache, and returns its path. Returns `None` if the pod has no Secret
 /// with a certificate and its authority that the user may read.
@@ -30,8 +29,7 @@ pub(super) fn save(
         return Ok(None);
     }
 
-    let reply =
-        context.tools.run(&kubectl::get(&release.target, &names), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::get(&release.target, &names))?;
     let pem: String = objects::read_all::<SecretObject>(&reply)?
         .iter()
         .map(TlsSecret::from_secret)

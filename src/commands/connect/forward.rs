@@ -23,7 +23,6 @@ use crate::profile::Release;
 use crate::system::clock::interruptible_sleep;
 use crate::system::network;
 use crate::system::process::CommandSpec;
-use crate::system::secret::SecretStore;
 use crate::ui::output;
 
 /// How long a client waits for a ready broker, unless `--timeout` is set.
@@ -142,8 +141,7 @@ impl Forwarder<'_> {
     fn fetch_ready_pods(&self) -> Result<Vec<BrokerPod>> {
         let Release { target, names, .. } = self.release;
         let pods: Vec<String> = names.pods.iter().map(|name| format!("pod/{name}")).collect();
-        let reply =
-            self.context.tools.run(&kubectl::get(target, &pods), &SecretStore::default())?;
+        let reply = self.context.tools.run(&kubectl::get(target, &pods))?;
         if !reply.success() {
             return Err(kubectl::from_output("kubectl get", &reply).into());
         }

@@ -56,7 +56,7 @@ pub(crate) fn run(args: &AdoptArgs, context: &Context) -> Result<ExitCode> {
         AdoptionRequest { release: &release, new_password: args.new_password, written: true };
     let (plan, mut secrets) = request.plan(context, local, &mut state, others)?;
     require_permissions_for(plan.ops(), &state, &release.target)?;
-    context.run_plan(&plan, &mut secrets)
+    context.run_plan_with_secrets(&plan, &mut secrets)
 }
 
 /// Returns the credentials from the chart's own Secret. Only an external chart can have one.

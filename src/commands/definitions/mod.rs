@@ -177,7 +177,7 @@ fn check_completeness(
     pod: &str,
     export: &DefinitionsDocument,
 ) -> Result<Option<String>> {
-    let reply = context.tools.run(&queues::list(target, pod), &SecretStore::default())?;
+    let reply = context.tools.run(&queues::list(target, pod))?;
     context.stop_if_interrupted()?;
 
     match queues::read(&reply) {

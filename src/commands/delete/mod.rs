@@ -9,7 +9,6 @@ use crate::operations::credentials::bindings::Bindings;
 use crate::operations::definitions::export_first;
 use crate::operations::lifecycle::delete::{plan, suspension_notice};
 use crate::operations::migration;
-use crate::system::secret::SecretStore;
 use crate::text::mqctl;
 use remains::Remains;
 
@@ -69,5 +68,5 @@ pub(crate) fn run(args: &DeleteArgs, context: &Context) -> Result<ExitCode> {
         export_first::if_possible(context, &release.target, &ready)?.begin(&mut plan);
     }
 
-    context.run_plan(&plan, &mut SecretStore::default())
+    context.run_plan(&plan)
 }

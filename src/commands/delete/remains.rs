@@ -12,7 +12,6 @@ use crate::live::state::ClusterState;
 use crate::operations::brokers::volumes;
 use crate::operations::definitions::backup_folder::BackupFolder;
 use crate::profile::Release;
-use crate::system::secret::SecretStore;
 use crate::system::secrets_file;
 use crate::text::{Command, Text, mqctl, text};
 
@@ -39,7 +38,7 @@ impl<'a> Remains<'a> {
             &profile.authority_secret(),
         ];
         let get = kubectl::get(target, &wanted.map(|name| format!("secret/{name}")));
-        let reply = context.tools.run(&get, &SecretStore::default())?;
+        let reply = context.tools.run(&get)?;
         require_readable(&reply)?;
 
         let secrets = kubectl::items(&reply);

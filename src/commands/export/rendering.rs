@@ -15,7 +15,6 @@ use crate::live::preview::render::template_call;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
 use crate::system::process::CommandSpec;
-use crate::system::secret::SecretStore;
 use crate::system::yaml;
 
 /// The objects of the chart, without its tests.
@@ -55,7 +54,7 @@ impl Rendering {
         let command = template(context, release, state, values)?;
 
         let mut renderings = Vec::new();
-        for reply in context.tools.run_all(&[command.clone(), command], &SecretStore::default()) {
+        for reply in context.tools.run_all(&[command.clone(), command]) {
             context.stop_if_interrupted()?;
             renderings.push(Self::parse(helm::read_template(&reply?)?)?);
         }
@@ -130,7 +129,7 @@ fn template(
         return Ok(command);
     }
 
-    let reply = context.tools.run(&kubectl::versions(&release.target), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::versions(&release.target))?;
     let versions: Versions = helm::parse_json("kubectl version", &reply)?;
     let server =
         versions.server_version.ok_or_else(|| kubectl::from_output("kubectl version", &reply))?;

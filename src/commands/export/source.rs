@@ -10,7 +10,6 @@ use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::profile::Profile;
-use crate::system::secret::SecretStore;
 
 /// The tool that gets the export, with its source of the chart.
 pub(super) enum Destination {
@@ -137,7 +136,7 @@ fn fetch_repository_url(context: &Context, name: &str) -> Result<String> {
         url: String,
     }
 
-    let reply = context.tools.run(&helm::repositories(), &SecretStore::default())?;
+    let reply = context.tools.run(&helm::repositories())?;
     let known: Vec<Repository> = helm::parse_json("helm repo list", &reply)?;
 
     let Some(repository) = known.into_iter().find(|repository| repository.name == name) else {

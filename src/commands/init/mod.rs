@@ -176,7 +176,7 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
         files_only: args.files_only,
         namesake: profile::namesake(&profile.name, &profile.path, &context.search_path()),
     })?;
-    context.run_plan(&plan, &mut credentials.secrets)
+    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
 }
 
 pub(crate) fn may_replace(args: &InitArgs, context: &Context) -> bool {

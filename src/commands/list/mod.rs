@@ -15,7 +15,6 @@ use crate::live::discovery::Workloads;
 use crate::live::failed_read::{self, FailedRead};
 use crate::profile::{self, draft};
 use crate::system::process::{CommandOutput, CommandSpec, Program};
-use crate::system::secret::SecretStore;
 use crate::text::{Style, mqctl, text};
 use crate::ui::page::{Page, Table};
 use entry::{Entry, LocalProfile, State};
@@ -154,7 +153,7 @@ fn fetch_objects<'a>(
 }
 
 fn run_all(context: &Context, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {
-    context.tools.run_all(calls, &SecretStore::default()).into_iter().collect()
+    context.tools.run_all(calls).into_iter().collect()
 }
 
 struct ReleaseList<'a> {

@@ -18,7 +18,6 @@ use crate::live::observe::{StateQuery, secret_in_cluster};
 use crate::live::{Live, credentials, discovery};
 use crate::profile::Release;
 use crate::system::process::Program;
-use crate::system::secret::SecretStore;
 use crate::text::mqctl;
 use crate::ui::output;
 use follow::LogReader;
@@ -112,7 +111,7 @@ fn explain_missing_pods(
     }
 
     let get = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
-    let stateful_sets = match context.tools.run(&get, &SecretStore::default()) {
+    let stateful_sets = match context.tools.run(&get) {
         Ok(reply) if reply.success() && kubectl::is_whole(&reply) => kubectl::items(&reply),
         _ => return error,
     };

@@ -25,7 +25,6 @@ use crate::operations::migration::{endpoint, fetch_inventory, is_half_stopped, r
 use crate::operations::profile_file::create::read_files;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::profile::{Profile, Release, listeners};
-use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 use new_release::NewRelease;
@@ -130,9 +129,9 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
     let manifest = args.operator.install_operator.as_deref();
     if let Some(plan) = prerequisites::operator(context, &new.release, "migrate", manifest)? {
         if context.globals.dry_run {
-            return context.run_plan(&plan, &mut SecretStore::default());
+            return context.run_plan(&plan);
         }
-        let exit_code = context.run_secondary_plan(&plan, &mut SecretStore::default())?;
+        let exit_code = context.run_secondary_plan(&plan)?;
         if exit_code != ExitCode::Success {
             return Ok(exit_code);
         }
@@ -221,7 +220,7 @@ fn side_by_side(
             format!("all users move; to keep managing them, copy `users` to {path} afterwards");
         plan.warnings.push(warning.into());
     }
-    context.run_plan(&plan, &mut installation.credentials.secrets)
+    context.run_plan_with_secrets(&plan, &mut installation.credentials.secrets)
 }
 
 /// Ends the old release after its messages have moved. Its volumes stay.
@@ -251,7 +250,7 @@ fn retire(args: &MigrateArgs, context: &Context, release: &Release) -> Result<Ex
     if !ready.is_empty() {
         export_first::if_possible(context, &release.target, &ready)?.begin(&mut plan);
     }
-    context.run_plan(&plan, &mut SecretStore::default())
+    context.run_plan(&plan)
 }
 
 /// Without a profile, mqctl only stops the brokers. Their Helm release may contain applications.
@@ -303,7 +302,7 @@ fn plan_checked_retirement(
 /// Refuses to uninstall the old release together with a Secret or ConfigMap that the new profile
 /// names.
 fn require_independent(context: &Context, old: &Release, new: &Profile) -> Result<()> {
-    let reply = context.tools.run(&helm::manifest(&old.target), &SecretStore::default())?;
+    let reply = context.tools.run(&helm::manifest(&old.target))?;
     let manifest = helm::read_manifest(&reply)?;
     let values = Value::from(new.values.clone()).to_string();
 

@@ -60,7 +60,7 @@ impl LiveSettings {
         let Release { profile, target, names } = old.release;
         require_service(old)?;
 
-        let run = |call| context.tools.run(&call, &SecretStore::default());
+        let run = |call| context.tools.run(&call);
         let sources = kubectl::items(&run(login::call(target, &live.pod, &names.secret))?);
         let open_users = open_users::list()
             .ask(&context.tools, target, &old.endpoint.pod)?

@@ -21,7 +21,6 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::messages::{self, PurgeResult};
-use crate::system::secret::SecretStore;
 use crate::system::units::count;
 use crate::ui::page::Page;
 
@@ -49,7 +48,7 @@ pub(super) fn run(args: &PurgeArgs, context: &Context) -> Result<ExitCode> {
     let candidates = Candidates::fetch(context, &release, &state, &[queue])?;
     let queue = candidates.select(queue, vhost.as_deref())?;
 
-    context.run_plan(&plan(&release, &state, &queue), &mut SecretStore::default())
+    context.run_plan(&plan(&release, &state, &queue))
 }
 
 fn plan(release: &Release, state: &ClusterState, queue: &LiveQueue) -> Plan {

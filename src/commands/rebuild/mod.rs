@@ -21,7 +21,7 @@ use crate::operations::reinstall::rebuild::{self, RebuildInput};
 use crate::operations::reinstall::{fetch_release, finish, plan_installation};
 use crate::profile::Release;
 use crate::rabbitmq::inventory::{self, ClusterInventory};
-use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::secret::SecretKind;
 use crate::text::Text;
 use crate::text::printable::one_line;
 use source::SourceInput;
@@ -70,7 +70,7 @@ pub(crate) fn run(args: &RebuildArgs, context: &Context) -> Result<ExitCode> {
 
     let mut credentials = credentials::check_against_cluster(local, &release.profile, &mut state)?;
     let plan = plan(args, context, &release, state, &credentials)?;
-    context.run_plan(&plan, &mut credentials.secrets)
+    context.run_plan_with_secrets(&plan, &mut credentials.secrets)
 }
 
 pub(crate) fn plan(
@@ -164,7 +164,7 @@ fn ask_broker(
         )?;
     }
 
-    let reply = context.tools.run(&inventory::query(target, pod), &SecretStore::default())?;
+    let reply = context.tools.run(&inventory::query(target, pod))?;
     context.stop_if_interrupted()?;
     Ok(inventory::read(&reply))
 }

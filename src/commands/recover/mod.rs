@@ -16,7 +16,6 @@ use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::run::run_recovery;
 use crate::operations::recovery::selection;
 use crate::operations::recovery::start_first::ForceBootMethod;
-use crate::system::secret::SecretStore;
 use crate::text::Style;
 use crate::ui::output;
 use crate::ui::page::Page;
@@ -204,8 +203,7 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
         output::print_result(report.page());
     }
 
-    let outcome =
-        context.run_secondary_plan(&outage.plan_to_save_readings(), &mut SecretStore::default())?;
+    let outcome = context.run_secondary_plan(&outage.plan_to_save_readings())?;
     if outcome != ExitCode::Success {
         return Ok(outcome);
     }
@@ -243,7 +241,7 @@ fn show_evidence(
 
     let save = outage.plan_to_save_readings();
     if save.impact() == Impact::Additive {
-        context.run_secondary_plan(&save, &mut SecretStore::default())?;
+        context.run_secondary_plan(&save)?;
     }
     Ok(())
 }

@@ -15,7 +15,6 @@ use crate::operations::backup::offer;
 use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::queues::planner::repair_queues;
 use crate::rabbitmq::queues;
-use crate::system::secret::SecretStore;
 use crate::text::mqctl;
 use crate::ui::output;
 use crate::ui::page::Page;
@@ -28,8 +27,7 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
     let Outage { release, state, .. } = &outage;
     let pods = &release.names.pods;
 
-    let reply =
-        context.tools.run(&queues::list(&release.target, &pods[0]), &SecretStore::default())?;
+    let reply = context.tools.run(&queues::list(&release.target, &pods[0]))?;
     context.stop_if_interrupted()?;
     let cluster = match queues::read(&reply).and_then(|cluster| cluster.require_answers_of(pods)) {
         Ok(cluster) => cluster,
@@ -63,5 +61,5 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
     page.blank();
     output::print_status(page);
 
-    context.run_plan(&plan, &mut credentials::to_compare(context, release)?.secrets)
+    context.run_plan_with_secrets(&plan, &mut credentials::to_compare(context, release)?.secrets)
 }

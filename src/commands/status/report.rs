@@ -222,8 +222,7 @@ fn fetch_scaled_to_zero(
         return Ok(None);
     }
 
-    let reply =
-        context.tools.run(&kubectl::get_with_managers(&release.target), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::get_with_managers(&release.target))?;
     Ok(kubectl::items(&reply)
         .first()
         .and_then(|set| ScaledToZero::read(set, state.journal.stop.as_ref())))
@@ -237,7 +236,7 @@ fn fetch_boot_phases(context: &Context, target: &Target, pods: &mut [BrokerPod])
     }
 
     let call = kubectl::logs(target, Some(LOG_LINES));
-    let logs = context.tools.run(&call, &SecretStore::default())?;
+    let logs = context.tools.run(&call)?;
     for BrokerPod { name, state, .. } in pods {
         if let PodState::Booting(phase) = state {
             let log = kubectl::container_lines(&logs.stdout, name, &target.container);

@@ -157,7 +157,7 @@ pub(crate) fn run_in_parallel(
     calls: &[CommandSpec],
     secrets: &SecretStore,
 ) -> Result<Vec<CommandOutput>> {
-    context.tools.run_all(calls, secrets).into_iter().collect()
+    context.tools.run_all_with_secrets(calls, secrets).into_iter().collect()
 }
 
 /// Uses the saved readings of pods that do not exist, so that their volumes need not be read again.

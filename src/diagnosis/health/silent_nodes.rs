@@ -10,7 +10,6 @@ use crate::kube::target::Target;
 use crate::live::state::{BrokerPod, PodState};
 use crate::system::clock;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
-use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 
 /// After this time, mqctl looks for the reason why a call into a pod has not ended.
@@ -36,7 +35,7 @@ pub(crate) fn find(
         .map(|index| kubectl::exec_nothing(target, &pods[*index]).with_timeout(LIMIT))
         .collect();
 
-    let replies = tools.run_all(&calls, &SecretStore::default());
+    let replies = tools.run_all(&calls);
     let is_lost = |(index, reply): &(usize, Result<CommandOutput>)| {
         reply.as_ref().is_ok_and(|reply| {
             is_unreachable(reply)
@@ -52,7 +51,7 @@ pub(crate) fn find(
 /// Source: Kubernetes documentation, Leases, "Node heartbeats".
 fn has_heartbeat(tools: &CommandRunner, target: &Target, pod: &str) -> bool {
     let read = |call: CommandSpec, field: &str| {
-        let reply = tools.run(&call.with_timeout(LIMIT), &SecretStore::default()).ok()?;
+        let reply = tools.run(&call.with_timeout(LIMIT)).ok()?;
         Some(kubectl::items(&reply).first()?["spec"][field].as_str()?.to_owned())
     };
 

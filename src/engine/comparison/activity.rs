@@ -12,7 +12,6 @@ use crate::context::Context;
 use crate::kube::target::Target;
 use crate::rabbitmq::contents::{self, BrokerActivity, Contents, QueueTraits};
 use crate::rabbitmq::queues::QueueName;
-use crate::system::secret::SecretStore;
 
 /// The pause between samples while queues hold messages that nobody consumes.
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
@@ -55,7 +54,7 @@ impl Activity {
             // Any broker answers for all. One that does not answer goes to the back of the line.
             for _ in 0..pods.len() {
                 let call = contents::sample_activity();
-                let reply = context.tools.run(&call.on(target, &pods[0]), &SecretStore::default());
+                let reply = context.tools.run(&call.on(target, &pods[0]));
                 if let Ok(Ok(samples)) = reply.map(|reply| call.read(&reply)) {
                     self.add(&samples);
                     break;

@@ -11,7 +11,6 @@ use crate::kube::objects::{self, Kind};
 use crate::live::state::VolumeClaim;
 use crate::rabbitmq::contents::{self, Contents};
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::system::secret::SecretStore;
 
 /// The data of a release at one moment.
 pub(super) struct Snapshot {
@@ -42,7 +41,7 @@ impl Snapshot {
             kubectl::list_at_once(target, &["persistentvolumeclaims"]),
             kubectl::list_at_once(target, &["pods", "--selector", &target.broker_selector]),
         ];
-        let mut replies = context.tools.run_all(&lists, &SecretStore::default()).into_iter();
+        let mut replies = context.tools.run_all(&lists).into_iter();
         let mut next_reply = || replies.next().and_then(Result::ok);
 
         let known: Vec<String> = earlier.map_or_else(
@@ -161,7 +160,7 @@ fn ask_brokers(context: &Context, plan: &Plan, pods: &[Pod]) -> Brokers {
 }
 
 fn run(context: &Context, call: &CommandSpec) -> Result<CommandOutput, String> {
-    context.tools.run(call, &SecretStore::default()).map_err(|error| format!("{error:#}"))
+    context.tools.run(call).map_err(|error| format!("{error:#}"))
 }
 
 fn is_running(plan: &Plan, pod: &Pod) -> bool {

@@ -22,7 +22,6 @@ use crate::live::state::{Baseline, ClusterState, Unfinished};
 use crate::profile::Release;
 use crate::system::clock::interruptible_sleep;
 use crate::system::machine;
-use crate::system::secret::SecretStore;
 use crate::ui::output;
 
 pub(crate) use release_lease::{ReleaseLease, WaitForHolderToStop};
@@ -190,7 +189,7 @@ pub(crate) fn remove_abandoned(context: &Context, plan: &Plan) {
         };
 
         let call = lease::remove(target, name, previous);
-        if context.tools.run(&call, &SecretStore::default()).is_ok_and(|reply| reply.success()) {
+        if context.tools.run(&call).is_ok_and(|reply| reply.success()) {
             output::print_status(format!("removed the lock of {previous}: that process has ended"));
         }
     }
@@ -209,7 +208,7 @@ pub(crate) fn warn_of_unfinished(context: &Context, plan: &Plan) {
 
 fn fetch_lease(context: &Context, target: &Target, name: &str) -> Result<Option<Lease>> {
     let get = kubectl::get(target, &[format!("lease/{name}")]);
-    let reply = context.tools.run(&get, &SecretStore::default())?;
+    let reply = context.tools.run(&get)?;
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }

@@ -130,7 +130,7 @@ impl<'a> ReleaseLease<'a> {
         let manifest = creates_lease.then(|| self.new_lease().manifest(self.target, self.name));
         let namespace = with_namespace.then(|| kubectl::namespace(self.target));
         let call = lease::create_with(self.target, namespace, manifest, secret);
-        let reply = self.context.tools.run(&call, secrets)?;
+        let reply = self.context.tools.run_with_secrets(&call, secrets)?;
 
         let created = kubectl::items(&reply);
         if let Some(lease) = created.iter().find(|object| objects::kind(object) == "Lease") {
@@ -375,7 +375,7 @@ impl<'a> ReleaseLease<'a> {
     }
 
     fn run(&self, call: &CommandSpec) -> Result<CommandOutput> {
-        self.context.tools.run(call, &SecretStore::default())
+        self.context.tools.run(call)
     }
 }
 

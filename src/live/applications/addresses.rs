@@ -11,7 +11,6 @@ use crate::kube::kubectl;
 use crate::kube::objects::Metadata;
 use crate::kube::objects::pod::PodAddress;
 use crate::kube::target::Target;
-use crate::system::secret::SecretStore;
 
 /// What has an address.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -93,7 +92,7 @@ impl Addresses {
         for namespace in [None, Some(target.namespace.as_str())] {
             let call = kubectl::list_many(target, namespace, ("/api/v1", "pods"), is_raw)
                 .with_timeout(Duration::from_secs(15));
-            if let Ok(reply) = context.tools.run(&call, &SecretStore::default())
+            if let Ok(reply) = context.tools.run(&call)
                 && let Ok(list) = serde_json::from_str::<PodList>(&reply.stdout)
             {
                 return Self { sources: sources(&list.items), is_complete: namespace.is_none() };

@@ -15,7 +15,6 @@ use crate::kube::kubectl;
 use crate::profile::Release;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::traffic::{ClientId, Part, Sample, Traffic, TrafficQuery};
-use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
 use crate::text::mqctl;
 use crate::text::printable::one_line;
@@ -174,7 +173,7 @@ fn ask(
 ) -> Result<Answers> {
     let call = query.call();
     let calls: Vec<_> = pods.iter().map(|pod| call.on(&release.target, pod)).collect();
-    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = context.tools.run_all(&calls);
     context.stop_if_interrupted()?;
 
     let mut answers = Answers::new();

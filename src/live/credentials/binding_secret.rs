@@ -15,7 +15,7 @@ use crate::kube::{kubectl, permissions};
 use crate::live::observe::fetch_object;
 use crate::rabbitmq::users::Binding;
 use crate::system::process::CommandRunner;
-use crate::system::secret::{Secret, SecretStore};
+use crate::system::secret::Secret;
 use crate::text::printable::one_line;
 
 /// The values of a Secret as base64. A key with `None` must not exist.
@@ -103,7 +103,7 @@ impl BindingSecret {
         }
 
         let get = kubectl::get(&self.target(), &[format!("namespace/{namespace}")]);
-        let reply = tools.run(&get, &SecretStore::default())?;
+        let reply = tools.run(&get)?;
         if !reply.success() || !kubectl::items(&reply).is_empty() {
             return Ok(());
         }
@@ -121,7 +121,7 @@ impl BindingSecret {
         verb: &'static str,
     ) -> Result<()> {
         let review = permissions::access_reviews(&self.target(), &[Kind::Secret.permission(verb)]);
-        if permissions::denied(&tools.run(&review, &SecretStore::default())?).is_empty() {
+        if permissions::denied(&tools.run(&review)?).is_empty() {
             return Ok(());
         }
 

@@ -86,7 +86,7 @@ pub(crate) fn secret_of_chart(
     names.retain(|name| *name != own_secret);
 
     let objects: Vec<String> = names.iter().map(|name| format!("secret/{name}")).collect();
-    let reply = tools.run(&kubectl::get(target, &objects), &SecretStore::default())?;
+    let reply = tools.run(&kubectl::get(target, &objects))?;
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }

@@ -7,7 +7,6 @@ use crate::kube::objects::pod::PodSpec;
 use crate::kube::{kubectl, objects};
 use crate::profile::Release;
 use crate::system::process::CommandRunner;
-use crate::system::secret::SecretStore;
 
 /// Pods alone would miss an application that is scaled to zero, or that runs once a day.
 const WORKLOADS: &str = "deployments,statefulsets,daemonsets,cronjobs,pods";
@@ -29,8 +28,7 @@ pub(crate) fn fetch(
         return Ok(Vec::new());
     }
 
-    let reply =
-        tools.run(&kubectl::list_all(&release.target, WORKLOADS), &SecretStore::default())?;
+    let reply = tools.run(&kubectl::list_all(&release.target, WORKLOADS))?;
     if !reply.success() && !reply.stderr.contains("forbidden") {
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }

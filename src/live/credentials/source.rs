@@ -12,7 +12,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::{self, SecretObject};
 use crate::profile::{Profile, SecretSource};
 use crate::system::process::{CommandSpec, Program};
-use crate::system::secret::{self, Secret, SecretKind, SecretStore, placeholder};
+use crate::system::secret::{self, Secret, SecretKind, placeholder};
 
 /// The time limit of a source command: enough for a request to a remote vault, but not for a
 /// prompt.
@@ -112,7 +112,7 @@ fn run_command(context: &Context, profile: &Profile, words: &[String]) -> Result
         ..CommandSpec::new(Program::Named(program.clone()), args.iter().cloned())
     };
 
-    let reply = context.tools.run(&call, &SecretStore::default())?;
+    let reply = context.tools.run(&call)?;
     if reply.timed_out {
         let text = format!("source command `{program}` did not end in time");
         return Err(Failure::new(ErrorKind::TimedOut, text).into());
@@ -132,7 +132,7 @@ fn fetch_key(context: &Context, profile: &Profile, name: &str, key: &str) -> Res
     let restored = profile.restored.get(&secret).map(objects::read).transpose()?;
 
     let get = kubectl::get(&context.target(profile)?, &[secret]);
-    let reply = context.tools.run(&get, &SecretStore::default())?;
+    let reply = context.tools.run(&get)?;
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get secret", &reply).into());
     }

@@ -15,7 +15,7 @@ use crate::profile::Release;
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords, UserReport};
 use crate::rabbitmq::well_known_passwords;
 use crate::system::process::CommandRunner;
-use crate::system::secret::{MIN_SECRET_LENGTH, Secret, SecretKind, SecretStore, placeholder};
+use crate::system::secret::{MIN_SECRET_LENGTH, Secret, SecretKind, placeholder};
 use crate::text::Command;
 
 #[derive(Debug)]
@@ -99,7 +99,7 @@ fn fetch_secrets(tools: &CommandRunner, release: &Release) -> Result<Vec<SecretO
 
     let names = Vec::from_iter(names);
     let get = kubectl::get(&release.target, &names);
-    let reply = tools.run(&get, &SecretStore::default())?;
+    let reply = tools.run(&get)?;
     if !reply.success() || !kubectl::is_whole(&reply) {
         return Err(kubectl::from_output("kubectl get secret", &reply).into());
     }

@@ -14,7 +14,6 @@ use crate::live::state::pod::image_parts;
 use crate::live::{MAX_BROKERS, require_plausible_size};
 use crate::profile::discovered::Discovered;
 use crate::profile::{Profile, Release, draft};
-use crate::system::secret::SecretStore;
 
 /// # Errors
 /// The Services and volume claims cannot be read, or [`Workload::to_profile`] refuses the workload.
@@ -31,7 +30,7 @@ pub(crate) fn describe(context: &Context, workload: &Workload) -> Result<Release
         kubectl::list_all(&target, &format!("services,persistentvolumeclaims{pods}")),
         login::call(&target, &workload.set.spec.template.spec, &workload.own_secret()),
     ];
-    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = context.tools.run_all(&calls);
     let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
     if !kubectl::is_whole_list(&replies[0]) {
         return Err(kubectl::from_output("kubectl get", &replies[0]).into());

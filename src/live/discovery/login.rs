@@ -45,7 +45,7 @@ pub(crate) fn fetch_secrets(context: &Context, profile: &Profile) -> Result<Secr
     let Some(discovered) = profile.unmanaged() else { return Ok(SecretStore::default()) };
 
     let get = call(&context.target(profile)?, &discovered.pod, &profile.names().secret);
-    let reply = context.tools.run(&get, &SecretStore::default())?;
+    let reply = context.tools.run(&get)?;
     Ok(read(&discovered.pod, &discovered.names.container, &kubectl::items(&reply)).secrets)
 }
 

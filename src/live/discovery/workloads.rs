@@ -15,7 +15,6 @@ use crate::live::failed_read::FailedRead;
 use crate::live::journal::{Journal, StoredJournal};
 use crate::live::ownership;
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::system::secret::SecretStore;
 use crate::system::units::{is_dns_label, is_dns_name};
 
 /// A StatefulSet or a Deployment that runs RabbitMQ.
@@ -153,7 +152,7 @@ impl Workloads {
     ) -> Result<Self> {
         let is_raw = context.kubeconfig().allows_raw_paths(target.context_name());
         let calls = Self::calls(target, namespace, is_raw);
-        let replies = context.tools.run_all(&calls, &SecretStore::default());
+        let replies = context.tools.run_all(&calls);
         let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
         context.stop_if_interrupted()?;
 

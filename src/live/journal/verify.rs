@@ -12,7 +12,6 @@ use crate::live::state::ClusterState;
 use crate::live::state::pod::image_parts;
 use crate::profile::Release;
 use crate::system::process::CommandRunner;
-use crate::system::secret::SecretStore;
 
 /// Discards any claim in the journal that can't be verified. If it concerns a StatefulSet or a
 /// pod, the whole journal becomes unusable.
@@ -80,7 +79,7 @@ fn find_problem(
     // Kubernetes keeps each template in a ControllerRevision, also after the StatefulSet has been
     // deleted without its pods. Even the `admin` role can't create one.
     let list = kubectl::list_all(target, "controllerrevisions");
-    let reply = tools.run(&list, &SecretStore::default())?;
+    let reply = tools.run(&list)?;
     if !kubectl::is_whole_list(&reply) {
         let failure = kubectl::from_output("kubectl get controllerrevisions", &reply);
         return Ok(Some(Problem::Unverified(failure.message)));
@@ -131,7 +130,7 @@ fn kept_secrets(
 ) -> Result<Vec<String>> {
     let names: Vec<String> =
         journal.replaced_secrets.iter().map(|name| format!("secret/{name}")).collect();
-    let reply = tools.run(&kubectl::get(&release.target, &names), &SecretStore::default())?;
+    let reply = tools.run(&kubectl::get(&release.target, &names))?;
 
     let mut secrets = kubectl::items(&reply);
     secrets.retain(|secret| {

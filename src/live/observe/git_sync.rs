@@ -13,7 +13,6 @@ use crate::kube::objects::{self, Metadata, rabbitmq_cluster};
 use crate::kube::target::{INSTANCE, Origin, Target};
 use crate::live::state::ClusterState;
 use crate::system::process::CommandRunner;
-use crate::system::secret::SecretStore;
 use crate::system::units::is_dns_name;
 
 /// The object of the release that Argo CD or Flux would apply.
@@ -36,7 +35,7 @@ pub(super) fn fetch(
 
     if let Some(sync) = &mut sync
         && sync.state == SyncState::Active
-        && !tools.run(&sync.try_suspension(target), &SecretStore::default())?.success()
+        && !tools.run(&sync.try_suspension(target))?.success()
     {
         sync.state = SyncState::OutOfReach;
     }
@@ -65,7 +64,7 @@ fn of_flux(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<
 
         let in_namespace = Target { namespace: namespace.to_owned(), ..target.clone() };
         let get = kubectl::get(&in_namespace, &[format!("{}/{name}", kind.resource())]);
-        let Some(object) = kubectl::items(&tools.run(&get, &SecretStore::default())?).pop() else {
+        let Some(object) = kubectl::items(&tools.run(&get)?).pop() else {
             return Ok(Some(out_of_reach(kind, name)));
         };
 
@@ -134,7 +133,7 @@ fn of_argo(tools: &CommandRunner, target: &Target, applied: &Applied) -> Result<
             && resources.any(is_applied_object)
     };
     let list = kubectl::list_in(target, None, &[kind.resource()]);
-    let applications = kubectl::items(&tools.run(&list, &SecretStore::default())?);
+    let applications = kubectl::items(&tools.run(&list)?);
 
     Ok(match applications.iter().find(has_applied_it) {
         Some(application) => Some(GitSync::read(kind, application, target)),

@@ -68,7 +68,7 @@ fn rollback_may_scale(tools: &CommandRunner, live: &Live) -> Result<bool> {
     };
 
     let previous = pending.revision.parse::<u64>().unwrap_or_default().saturating_sub(1);
-    let reply = tools.run(&helm::manifest_of(live.target(), previous), &SecretStore::default())?;
+    let reply = tools.run(&helm::manifest_of(live.target(), previous))?;
 
     let before = replicas_in_manifest(&reply.stdout, live.release());
     let now = live.stateful_set.as_ref().map(|set| u64::from(set.replicas));
@@ -127,8 +127,7 @@ pub(crate) fn secret_in_cluster(
 /// volume by the name of its class, and needs no StorageClass for that.
 fn volumes_of_class(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Existence> {
     let Release { profile, target, .. } = query.release;
-    let reply =
-        tools.run(&kubectl::list_all(target, "persistentvolumes"), &SecretStore::default())?;
+    let reply = tools.run(&kubectl::list_all(target, "persistentvolumes"))?;
     if !reply.success() {
         return Ok(Existence::Unknown);
     }
@@ -146,7 +145,7 @@ fn volumes_of_class(tools: &CommandRunner, query: &StateQuery<'_>) -> Result<Exi
 /// Fetches the names of all StorageClasses for an error message. Returns nothing if they cannot be
 /// listed.
 fn storage_classes(tools: &CommandRunner, target: &Target) -> Result<Option<Vec<String>>> {
-    let reply = tools.run(&kubectl::list_all(target, "storageclasses"), &SecretStore::default())?;
+    let reply = tools.run(&kubectl::list_all(target, "storageclasses"))?;
     if !reply.success() {
         return Ok(None);
     }
@@ -165,7 +164,7 @@ pub(crate) fn fetch_object<T: DeserializeOwned>(
 }
 
 fn fetch<T: DeserializeOwned>(tools: &CommandRunner, get: &CommandSpec) -> Result<Vec<T>> {
-    let reply = tools.run(get, &SecretStore::default())?;
+    let reply = tools.run(get)?;
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }

@@ -16,7 +16,6 @@ use crate::live::state::{Baseline, ClusterState, Existence};
 use crate::live::{Live, require_plausible_size};
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
-use crate::system::secret::SecretStore;
 
 /// How kubectl names the objects whose read may be refused. Namespaces and StorageClasses are
 /// cluster-wide: many users may not read them, and mqctl can work without them. A command that
@@ -75,7 +74,7 @@ impl<'a> StateQuery<'a> {
         let reads = calls.len();
         calls.extend(self.permission_check());
 
-        let replies = tools.run_all(&calls, &SecretStore::default());
+        let replies = tools.run_all(&calls);
         let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
 
         let mut state = by_name.parse_objects(&replies[0], &replies[1..gets])?;

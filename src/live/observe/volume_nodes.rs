@@ -9,7 +9,6 @@ use crate::kube::{kubectl, objects};
 use crate::live::state::{ClusterState, VolumeNode};
 use crate::profile::Release;
 use crate::system::process::CommandRunner;
-use crate::system::secret::SecretStore;
 
 /// Sets the `volume_node` of each pod that waits for it. Volumes and nodes are cluster-wide: for a
 /// user who may not read them, it stays unknown.
@@ -34,7 +33,7 @@ pub(crate) fn fetch_volume_nodes(
 
 fn node_of(tools: &CommandRunner, target: &Target, volume: &str) -> Result<VolumeNode> {
     let get = kubectl::get(target, &[format!("persistentvolume/{volume}")]);
-    let Some(volume) = kubectl::items(&tools.run(&get, &SecretStore::default())?).pop() else {
+    let Some(volume) = kubectl::items(&tools.run(&get)?).pop() else {
         return Ok(VolumeNode::Unknown);
     };
 
@@ -42,7 +41,7 @@ fn node_of(tools: &CommandRunner, target: &Target, volume: &str) -> Result<Volum
         objects::parse(&volume["spec"]["nodeAffinity"]["required"]).unwrap_or_default();
     let Some((key, name)) = selector.single_node() else { return Ok(VolumeNode::Several) };
 
-    let reply = tools.run(&kubectl::list_nodes(target, key, name), &SecretStore::default())?;
+    let reply = tools.run(&kubectl::list_nodes(target, key, name))?;
     if !kubectl::is_whole_list(&reply) {
         return Ok(VolumeNode::Unknown);
     }

@@ -12,7 +12,6 @@ use crate::kube::objects::rabbitmq_cluster::with_stateful_sets;
 use crate::kube::target::Target;
 use crate::live::state::Existence;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
-use crate::system::secret::SecretStore;
 
 /// Checks that the API server accepts the objects of a first installation, and a pod of their
 /// StatefulSet: quotas and Pod Security apply only to pods.
@@ -29,7 +28,7 @@ pub(crate) fn require_accepted(
         return Ok(());
     }
 
-    let reply = tools.run(&dry_run_install(target, namespace, objects), &SecretStore::default())?;
+    let reply = tools.run(&dry_run_install(target, namespace, objects))?;
     match install_rejection(&reply, namespace) {
         Some(failure) => Err(failure.into()),
         None => Ok(()),

@@ -137,7 +137,8 @@ pub(crate) fn compare(
 ) -> Result<(ManifestDiff, NextManifest, Vec<CommandOutput>)> {
     let mut calls = vec![helm::manifest(target), render.clone()];
     calls.extend(brokers);
-    let mut replies = tools.run_all(&calls, secrets).into_iter().collect::<Result<Vec<_>>>()?;
+    let mut replies =
+        tools.run_all_with_secrets(&calls, secrets).into_iter().collect::<Result<Vec<_>>>()?;
     let broker_replies = replies.split_off(2);
     let mut next_reply = replies.remove(1);
     let deployed_reply = replies.remove(0);
@@ -145,7 +146,7 @@ pub(crate) fn compare(
     let looks_up = helm::needs_server_lookup(&next_reply);
     if looks_up {
         render = helm::with_server_lookup(render);
-        next_reply = tools.run(&render, secrets)?;
+        next_reply = tools.run_with_secrets(&render, secrets)?;
     }
     let public = match PublicRendering::fetch(tools, &render, looks_up)? {
         Some(public) if !next_reply.success() => return Err(public.explain(&next_reply)),
@@ -164,7 +165,7 @@ pub(crate) fn compare(
 
     // Values that differ in a second rendering are generated. They alone are no reason to upgrade.
     if may_generate && !changes.objects.is_empty() {
-        let reply = tools.run(&render, secrets)?;
+        let reply = tools.run_with_secrets(&render, secrets)?;
         if !reply.success() && public.is_some() {
             return Err(public::withheld("Helm can't render the chart a second time").into());
         }
@@ -229,8 +230,7 @@ fn field_conflicts(
     checked: &str,
 ) -> Result<Option<Vec<FieldConflict>>> {
     let calls = [dry_run(target, objects, false), dry_run(target, checked, true)];
-    let replies =
-        tools.run_all(&calls, &SecretStore::default()).into_iter().collect::<Result<Vec<_>>>()?;
+    let replies = tools.run_all(&calls).into_iter().collect::<Result<Vec<_>>>()?;
 
     let Some(reason) = replies.iter().find_map(refused) else {
         return Ok(Some(parse_conflicts(&replies[0].stderr)));
@@ -262,14 +262,14 @@ fn is_caused_by_old_field(
         return Ok(false);
     }
 
-    let reply = tools.run(&kubectl::dry_run_replace(target, objects), &SecretStore::default())?;
+    let reply = tools.run(&kubectl::dry_run_replace(target, objects))?;
     let accepted = format!("statefulset.apps/{}", target.stateful_set);
     Ok(reply.stdout.lines().any(|line| line == accepted))
 }
 
 /// Whether Helm uses server-side apply. Helm 4 does, unless Helm 3 has installed the release.
 fn uses_server_side_apply(tools: &CommandRunner, target: &Target) -> Result<bool> {
-    let reply = tools.run(&helm::metadata(target), &SecretStore::default())?;
+    let reply = tools.run(&helm::metadata(target))?;
     // Helm before 3.13 does not know this command, and complains about its `--output`.
     if reply.stderr.contains("unknown flag") {
         return Ok(false);

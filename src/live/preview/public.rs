@@ -10,7 +10,6 @@ use anyhow::Result;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
-use crate::system::secret::SecretStore;
 
 /// The manifest of a chart that has seen no secret, or Helm's error.
 pub(super) struct PublicRendering(Result<String>);
@@ -25,10 +24,10 @@ impl PublicRendering {
     ) -> Result<Option<Self>> {
         let public = helm::with_placeholders(dry_run);
         let manifest = if has_looked_up {
-            let reply = tools.run(&helm::as_template(public), &SecretStore::default())?;
+            let reply = tools.run(&helm::as_template(public))?;
             helm::read_template(&reply).map(str::to_owned).map_err(Into::into)
         } else if public != *dry_run {
-            helm::read_rendered(&tools.run(&public, &SecretStore::default())?)
+            helm::read_rendered(&tools.run(&public)?)
         } else {
             return Ok(None);
         };

@@ -11,7 +11,6 @@ use crate::kube::{kubectl, objects};
 use crate::live::state::VolumeClaim;
 use crate::profile::Release;
 use crate::system::process::CommandRunner;
-use crate::system::secret::SecretStore;
 use crate::system::units::parse_bytes;
 use crate::ui::output::format_bytes;
 
@@ -59,7 +58,7 @@ impl<'a> Quotas<'a> {
     /// A user who may not list quotas gets none, and learns of them from the API server.
     pub(crate) fn fetch(tools: &CommandRunner, target: &'a Target) -> Result<Self> {
         let list = kubectl::list_all(target, "resourcequotas");
-        Ok(Self { target, objects: kubectl::items(&tools.run(&list, &SecretStore::default())?) })
+        Ok(Self { target, objects: kubectl::items(&tools.run(&list)?) })
     }
 
     /// # Errors

@@ -8,7 +8,6 @@ use serde_json::Value;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, StdinPart};
-use crate::system::secret::SecretStore;
 use crate::{chart, helm};
 
 /// Runs `helm template` with the values of the profile. That command does not ask the cluster, so
@@ -23,7 +22,7 @@ pub(crate) fn render_chart(
     state: &ClusterState,
 ) -> Result<CommandOutput> {
     let call = template_call(cache, release, state, &release.profile.chart_values())?;
-    tools.run(&call, &SecretStore::default())
+    tools.run(&call)
 }
 
 /// The command of `render_chart` for other values, and writes the built-in chart to the cache.

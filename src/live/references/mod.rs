@@ -19,7 +19,7 @@ use crate::kube::objects::stateful_set::{StatefulSet, StatefulSetSpec};
 use crate::kube::target::Target;
 use crate::profile::{Profile, Release};
 use crate::system::process::{CommandOutput, CommandRunner};
-use crate::system::secret::{KEYS, SecretStore};
+use crate::system::secret::KEYS;
 use crate::system::units::named;
 use crate::text::Command;
 use crate::text::printable::one_line;
@@ -130,7 +130,7 @@ pub(crate) fn fetch(
     };
     let is_usable = |reply: &CommandOutput| reply.success() && kubectl::is_whole(reply);
 
-    let reply = tools.run(&get(names), &SecretStore::default())?;
+    let reply = tools.run(&get(names))?;
     if is_usable(&reply) {
         return Ok((kubectl::items(&reply), Vec::new()));
     }
@@ -138,7 +138,7 @@ pub(crate) fn fetch(
     // One forbidden object fails the whole call, and must not hide a missing one.
     let calls: Vec<_> = names.iter().map(|name| get(slice::from_ref(name))).collect();
     let (mut objects, mut forbidden) = (Vec::new(), Vec::new());
-    for (name, reply) in names.iter().zip(tools.run_all(&calls, &SecretStore::default())) {
+    for (name, reply) in names.iter().zip(tools.run_all(&calls)) {
         let reply = reply?;
         if is_usable(&reply) {
             objects.extend(kubectl::items(&reply));

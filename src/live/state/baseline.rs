@@ -15,7 +15,6 @@ use crate::live::journal::{Journal, StoredJournal};
 use crate::live::observe::require_readable;
 use crate::system::digest;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program};
-use crate::system::secret::SecretStore;
 
 /// The beginning of the name of the digest that tells whether a pod has started, also if it serves
 /// no clients.
@@ -68,7 +67,7 @@ impl Baseline {
     ) -> Result<Vec<String>> {
         let Some(before) = &self.0 else { return Ok(Vec::new()) };
 
-        let replies = tools.run_all(&before.calls, &SecretStore::default());
+        let replies = tools.run_all(&before.calls);
         let now = before.digests_of(&replies.into_iter().collect::<Result<Vec<_>>>()?)?;
 
         let names: BTreeSet<&String> = before.digests.keys().chain(now.keys()).collect();

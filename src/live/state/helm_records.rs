@@ -16,7 +16,6 @@ use crate::kube::kubectl;
 use crate::kube::target::{Origin, Target};
 use crate::profile::Release;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
-use crate::system::secret::SecretStore;
 use crate::text::{Command, Text};
 
 const MAPKUBEAPIS: &str = "https://github.com/helm/helm-mapkubeapis";
@@ -57,7 +56,7 @@ pub(crate) struct HelmRecords {
 pub(crate) fn require_usable(tools: &CommandRunner, release: &Release) -> Result<()> {
     let target = &release.target;
     let Some(call) = call(release) else { return Ok(()) };
-    let records = read(tools, target, &tools.run(&call, &SecretStore::default())?)?;
+    let records = read(tools, target, &tools.run(&call)?)?;
     let Some(unusable) = records.unusable.first() else { return Ok(()) };
 
     let RemovedApi { object, api } = &unusable.removed[0];
@@ -128,7 +127,7 @@ fn fetch_served_apis(
         .collect();
     let calls: Vec<CommandSpec> =
         apis.iter().map(|api| record_secrets::resources(target, api)).collect();
-    let replies = tools.run_all(&calls, &SecretStore::default());
+    let replies = tools.run_all(&calls);
 
     let mut served = ServedApis::default();
     for (api, reply) in apis.into_iter().zip(replies) {

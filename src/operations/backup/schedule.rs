@@ -24,7 +24,6 @@ use crate::profile::Release;
 use crate::profile::backup::Location;
 use crate::system::digest;
 use crate::system::process::StdinPart;
-use crate::system::secret::SecretStore;
 use crate::text::{Text, text};
 use crate::ui::output::format_age;
 
@@ -107,7 +106,7 @@ impl Guard for JobSecret {
         let Self { target, name } = self;
 
         let get = kubectl::get(target, &[format!("secret/{name}")]);
-        let reply = context.tools.run(&get, &SecretStore::default())?;
+        let reply = context.tools.run(&get)?;
         if !reply.success() {
             return Ok(vec![format!("can't check that the backup Secret `{name}` exists").into()]);
         }

@@ -21,7 +21,6 @@ use crate::live::observe::require_readable;
 use crate::live::state::VolumeClaim;
 use crate::system::digest;
 use crate::system::process::StdinPart;
-use crate::system::secret::SecretStore;
 
 /// The label of the claims that have been set aside. They lack the labels of the release, so even a
 /// purge leaves them alone.
@@ -38,7 +37,7 @@ pub(crate) fn old_claims_selector(target: &Target) -> String {
 pub(crate) fn fetch_old_claims(context: &Context, target: &Target) -> Result<Vec<VolumeClaim>> {
     let selector = old_claims_selector(target);
     let args = ["get", "persistentvolumeclaims", "--selector", &selector, "--output", "json"];
-    let reply = context.tools.run(&kubectl::call(target, &args), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::call(target, &args))?;
     require_readable(&reply)?;
     Ok(objects::read_all(&reply)?)
 }

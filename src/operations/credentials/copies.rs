@@ -12,7 +12,7 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::system::process::{CommandRunner, CommandSpec};
 use crate::system::secret::references::reference;
-use crate::system::secret::{KEYS, Secret, SecretKind, SecretStore};
+use crate::system::secret::{KEYS, Secret, SecretKind};
 use crate::text::{Text, text};
 
 /// One key of a Secret that has, or had, the password.
@@ -118,7 +118,7 @@ fn fetch_keys(
     release: &Release,
     get: &CommandSpec,
 ) -> Result<Vec<PasswordCopy>> {
-    let reply = tools.run(get, &SecretStore::default())?;
+    let reply = tools.run(get)?;
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get secrets", &reply).into());
     }

@@ -17,7 +17,6 @@ use crate::kube::target::Target;
 use crate::rabbitmq::definitions::{export, exported_json};
 use crate::system::atomic_file::{self, Readers};
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::system::secret::SecretStore;
 
 /// Returns the path of a new backup of this release.
 pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
@@ -29,7 +28,7 @@ pub(crate) fn file(context: &Context, target: &Target) -> Result<PathBuf> {
 /// # Errors
 /// The broker does not answer, or its answer is incomplete.
 pub(crate) fn fetch(context: &Context, target: &Target, pod: &str) -> Result<DefinitionsDocument> {
-    let mut reply = context.tools.run(&export().on(target, pod), &SecretStore::default())?;
+    let mut reply = context.tools.run(&export().on(target, pod))?;
     context.stop_if_interrupted()?;
 
     // An export can have many megabytes, so it is not copied.

@@ -11,7 +11,6 @@ use crate::kube::target::Target;
 use crate::rabbitmq::connections::{self, Connections};
 use crate::rabbitmq::definitions::Identity;
 use crate::rabbitmq::queues::{self, ClusterQueues};
-use crate::system::secret::SecretStore;
 
 /// Compares the file with the export. Asks the broker for its clients if the import restricts a
 /// permission.
@@ -48,8 +47,7 @@ pub(crate) fn fetch_pruning(
 
     let mut cluster = ClusterQueues::default();
     if surplus.iter().any(|entry| matches!(entry.kind, "queues" | "vhosts")) {
-        let reply =
-            context.tools.run(&queues::list_with_counts(target, pod), &SecretStore::default())?;
+        let reply = context.tools.run(&queues::list_with_counts(target, pod))?;
         context.stop_if_interrupted()?;
         cluster = queues::read(&reply).map_err(|reason| {
             let message = format!("`--prune`: cannot count the messages: {reason}");

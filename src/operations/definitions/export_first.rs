@@ -16,7 +16,6 @@ use crate::rabbitmq;
 use crate::rabbitmq::inventory::ClusterInventory;
 use crate::rabbitmq::queues::Queue;
 use crate::system::process::CommandOutput;
-use crate::system::secret::SecretStore;
 use crate::text::{Text, text};
 use crate::ui::output;
 
@@ -94,7 +93,7 @@ impl Exporter {
     pub(crate) fn find(context: &Context, target: &Target, pods: &[&str]) -> Result<Option<Self>> {
         let exports: Vec<_> =
             pods.iter().map(|pod| rabbitmq::definitions::export().on(target, pod)).collect();
-        let replies = context.tools.run_all(&exports, &SecretStore::default());
+        let replies = context.tools.run_all(&exports);
         let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
         context.stop_if_interrupted()?;
 

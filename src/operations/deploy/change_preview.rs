@@ -111,7 +111,7 @@ fn compare_revisions(
     // Helm can't compare the revisions if its last operation was interrupted.
     let can_compare = change.state.release.get().is_some_and(|release| !release.pending());
     if !planner::might_change(change) || !can_compare {
-        let replies = context.tools.run_all(&broker_queries, secrets);
+        let replies = context.tools.run_all_with_secrets(&broker_queries, secrets);
         return Ok((None, replies.into_iter().collect::<Result<_>>()?));
     }
 
@@ -140,7 +140,7 @@ fn fetch_resize_error(
         return Ok(None);
     };
 
-    let reply = context.tools.run(&dry_run, &change.credentials.secrets)?;
+    let reply = context.tools.run_with_secrets(&dry_run, &change.credentials.secrets)?;
     Ok(if reply.success() { None } else { Some(reply.stderr) })
 }
 
@@ -186,13 +186,14 @@ fn render_first_revision(
     // Charts detect OpenShift by its APIs. For a first installation, Helm 4 reads them only in a
     // server-side dry run.
     if state.assigns_users {
-        let reply = context.tools.run(&helm::with_server_lookup(dry_run.clone()), secrets)?;
+        let reply =
+            context.tools.run_with_secrets(&helm::with_server_lookup(dry_run.clone()), secrets)?;
         if !helm::lacks_server_lookup(&reply) {
             return Ok(yaml::parse_documents(&helm::read_rendered(&reply)?));
         }
     }
 
-    let reply = context.tools.run(&dry_run, secrets)?;
+    let reply = context.tools.run_with_secrets(&dry_run, secrets)?;
     // Helm renders an upgrade of the release that a rebuild has yet to delete, and refuses that if
     // it is pending.
     if change.opt_ins.replaces_release && !reply.success() {

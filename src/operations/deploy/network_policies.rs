@@ -84,5 +84,5 @@ fn restricts_all_pods(policy: &Value) -> bool {
 
 fn fetch_policies(context: &Context, change: &ReleaseChange<'_>) -> Result<CommandOutput> {
     let list = kubectl::list_all(&change.release.target, "networkpolicies");
-    context.tools.run(&list, &change.credentials.secrets)
+    context.tools.run_with_secrets(&list, &change.credentials.secrets)
 }

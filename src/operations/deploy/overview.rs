@@ -18,7 +18,6 @@ use crate::profile::{self, Release, record};
 use crate::rabbitmq::message_counts::Census;
 use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::{connections, message_counts};
-use crate::system::secret::SecretStore;
 use crate::system::secret::in_values::masked;
 use crate::system::units::count;
 use crate::system::yaml;
@@ -269,7 +268,7 @@ fn ask_broker(
     let counts = message_counts::count_messages().within(PATIENCE);
 
     let commands = [clients.on(target, pod), counts.on(target, pod)];
-    let replies = context.tools.run_all(&commands, &SecretStore::default());
+    let replies = context.tools.run_all(&commands);
     let [Ok(listed), Ok(counted)] = replies.as_slice() else { return None };
     Some((clients.read(listed).unwrap_or_default().count(), counts.read(counted).ok()))
 }

@@ -42,7 +42,7 @@ use crate::operations::expose::open_users;
 use crate::operations::pending_release;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::tls_login::{self, TlsLogin};
-use crate::system::secret::{MIN_SECRET_LENGTH, SecretStore};
+use crate::system::secret::MIN_SECRET_LENGTH;
 use crate::system::timestamp::Timestamp;
 use crate::system::{git, sops};
 use crate::text::{Text, mqctl};
@@ -88,7 +88,8 @@ pub(crate) fn run_with_prerequisites(
             return Err(stuck_on_prerequisite(&next.plan).into());
         }
 
-        let exit_code = context.run_secondary_plan(&next.plan, &mut next.credentials.secrets)?;
+        let exit_code =
+            context.run_secondary_plan_with_secrets(&next.plan, &mut next.credentials.secrets)?;
         if exit_code != ExitCode::Success {
             if let Some(release) = &next.moving {
                 move_volumes::clean_up(context, release);
@@ -325,7 +326,7 @@ fn warn_if_tracked(context: &Context, file: &Path) {
         return;
     }
 
-    let reply = context.tools.run(&git::tracked(file), &SecretStore::default());
+    let reply = context.tools.run(&git::tracked(file));
     if git::is_tracked(reply) == Some(true) {
         output::print_warning(git::tracked_warning(file));
         output::print_hint(git::untrack(file));
@@ -448,8 +449,9 @@ fn plan_additions<'a>(
         && (change.opt_ins.without_chart || planner::is_unchanged(change, &change.values()));
     if profile.tls_secret().is_some() && may_have_no_steps {
         let login = tls_login::log_in(&profile.credentials.username);
-        let reply =
-            context.tools.run(&login.on(target, &names.pods[0]), &change.credentials.secrets)?;
+        let reply = context
+            .tools
+            .run_with_secrets(&login.on(target, &names.pods[0]), &change.credentials.secrets)?;
         additions.fails_tls_login =
             !matches!(login.read(&reply), Ok(TlsLogin::Accepted(_) | TlsLogin::Untested(_)));
     }

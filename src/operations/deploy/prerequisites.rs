@@ -17,7 +17,6 @@ use crate::kube::operator::{self, MANIFEST};
 use crate::live::ownership;
 use crate::live::state::{ClusterState, Existence};
 use crate::profile::Release;
-use crate::system::secret::SecretStore;
 
 /// Plans to install the operator, if the release needs it and the user may consent. `manifest` is
 /// the value of `--install-operator`. Without a plan, the next read of the release reports a
@@ -35,7 +34,7 @@ pub(crate) fn operator(
 
     let calls =
         [kubectl::get(target, &[operator::object(target)]), operator::list_deployments(target)];
-    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = context.tools.run_all(&calls);
     let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
     let lacks_resource_type = operator::is_missing(&replies[0].stderr);
 
@@ -105,7 +104,7 @@ fn fetch_manifest(context: &Context, release: &Release, manifest: &str) -> Resul
     }
 
     let read = operator::read_manifest(&release.target, manifest);
-    let reply = context.tools.run(&read, &SecretStore::default())?;
+    let reply = context.tools.run(&read)?;
     context.stop_if_interrupted()?;
     if !kubectl::is_whole_list(&reply) {
         let reason = kubectl::last_error_line(&reply);

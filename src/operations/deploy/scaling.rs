@@ -8,7 +8,6 @@ use crate::context::Context;
 use crate::live::queues::fetch_queues;
 use crate::operations::definitions::backup;
 use crate::rabbitmq::inventory;
-use crate::system::secret::SecretStore;
 
 /// Fetches the queues if the number of brokers changes.
 ///
@@ -25,7 +24,7 @@ pub(super) fn fetch_checked<'a>(
     let queues = fetch_queues(context, release, state.ready().next())?;
     let inventory = if change.removes_brokers() {
         let query = inventory::query(&release.target, &release.names.pods[0]);
-        inventory::read(&context.tools.run(&query, &SecretStore::default())?)
+        inventory::read(&context.tools.run(&query)?)
     } else {
         None
     };

@@ -10,7 +10,6 @@ use crate::live::refusals::require_brokers;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release, listeners};
 use crate::rabbitmq::inventory::{self, ClusterInventory};
-use crate::system::secret::SecretStore;
 use crate::system::units::count;
 use crate::text::{mqctl, text};
 use transfer::ClusterEndpoint;
@@ -24,7 +23,7 @@ pub(crate) fn fetch_inventory(
     endpoint: &ClusterEndpoint,
 ) -> Result<ClusterInventory> {
     let command = inventory::query(&endpoint.target, &endpoint.pod);
-    let inventory = inventory::read(&context.tools.run(&command, &SecretStore::default())?);
+    let inventory = inventory::read(&context.tools.run(&command)?);
     context.stop_if_interrupted()?;
 
     let inventory = endpoint.require_complete(inventory);

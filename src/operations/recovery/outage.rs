@@ -38,7 +38,6 @@ use crate::profile::{Profile, Release};
 use crate::rabbitmq::queues::{self, ClusterQueues};
 use crate::rabbitmq::versions::Series;
 use crate::system::process::Program;
-use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 
 /// The state of a release whose brokers may have stopped.
@@ -105,7 +104,7 @@ impl Outage {
 
         let mut health = HealthReport::default();
         if readings.evidence.healthy() {
-            let listed = context.tools.run(&helm::list(target), &SecretStore::default());
+            let listed = context.tools.run(&helm::list(target));
             match listed.and_then(|reply| helm::read_list(&reply)) {
                 Ok(listed) => state.release = Existence::read(listed),
                 Err(error) => readings.failed.push(FailedRead::from_error("helm list", error)),
@@ -171,9 +170,7 @@ impl Outage {
             return Ok(());
         };
 
-        let reply = context
-            .tools
-            .run(&queues::list(&self.release.target, peer), &SecretStore::default())?;
+        let reply = context.tools.run(&queues::list(&self.release.target, peer))?;
         self.queues = queues::read(&reply).map_err(|reason| {
             let message = format!("`{peer}` did not report its queues: {reason}");
             Failure::before_changes(ErrorKind::Unreachable, message)
@@ -325,8 +322,7 @@ fn fetch_missing_secrets(
     }
 
     let objects: Vec<String> = needed.iter().map(|secret| format!("secret/{secret}")).collect();
-    let reply =
-        context.tools.run(&kubectl::get(&release.target, &objects), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::get(&release.target, &objects))?;
     if reply.success() {
         let existing = kubectl::items(&reply);
         for secret in needed {

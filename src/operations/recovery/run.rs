@@ -71,7 +71,7 @@ pub(crate) fn run_recovery(
         plan.begin_with(save.steps);
     }
 
-    let outcome = context.run_plan(&plan, &mut secrets)?;
+    let outcome = context.run_plan_with_secrets(&plan, &mut secrets)?;
     remember_outcome(context, outage, selected.strategy, outcome);
 
     let is_finished = matches!(outcome, ExitCode::Success | ExitCode::PartialFailure);
@@ -95,7 +95,7 @@ pub(crate) fn abandon(context: &Context, name: Option<&str>) -> Result<ExitCode>
 /// Adds the Helm release to the state, and fails if Helm is changing it.
 fn fetch_helm_release(context: &Context, outage: &mut Outage) -> Result<()> {
     context.tools.require_installed(&Program::Helm)?;
-    let reply = context.tools.run(&helm::list(&outage.release.target), &SecretStore::default())?;
+    let reply = context.tools.run(&helm::list(&outage.release.target))?;
     outage.state.release = Existence::read(helm::read_list(&reply)?);
 
     pending_release::require_no_running_helm(&outage.release, &outage.state, context.now())?;

@@ -26,7 +26,6 @@ use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::system::clock::interruptible_sleep;
 use crate::system::process::StdinPart;
-use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::ui::output;
 
@@ -211,7 +210,7 @@ impl Task for ReadVolumes {
         let context = run.context;
         let target = &run.plan.target;
 
-        let reply = context.tools.run(self.create.command(), &SecretStore::default())?;
+        let reply = context.tools.run(self.create.command())?;
         let outputs = if reply.success() {
             collect_output(context, target, &self.helpers)
         } else {
@@ -251,7 +250,7 @@ fn collect_output(
     for count in 1..=MAX_READS {
         // Read the state before the output: a pod that has ended by now has printed everything.
         let ended = count % READS_PER_STATE == 0 && have_all_ended(context, target, helpers)?;
-        let logs = context.tools.run(&kubectl::reader_logs(target), &SecretStore::default())?;
+        let logs = context.tools.run(&kubectl::reader_logs(target))?;
         texts = helpers
             .iter()
             .map(|helper| kubectl::container_lines(&logs.stdout, helper, "reader"))
@@ -298,7 +297,7 @@ fn why_silent(helper: &str, pods: &[Pod]) -> String {
 
 fn fetch_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<Vec<Pod>> {
     let names: Vec<String> = helpers.iter().map(|helper| format!("pod/{helper}")).collect();
-    let reply = context.tools.run(&kubectl::get(target, &names), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::get(target, &names))?;
     Ok(objects::read_all(&reply)?)
 }
 
@@ -309,7 +308,7 @@ fn fetch_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<
 fn delete_helper_pods(context: &Context, target: &Target, helpers: &[String]) -> Result<()> {
     let deletion = helper_pod::delete(target, helpers);
     let command = deletion.command();
-    if !context.tools.run(command, &SecretStore::default())?.success() {
+    if !context.tools.run(command)?.success() {
         output::print_warning(format!("helper pods may be left; delete them with: {command}"));
     }
     Ok(())

@@ -24,7 +24,6 @@ use crate::operations::backup::repository::Backup;
 use crate::operations::brokers::removal::Kept;
 use crate::operations::brokers::volumes::{self, BrokerVolume};
 use crate::profile::Release;
-use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
 use crate::text::{Command, Text, mqctl, text};
@@ -103,7 +102,7 @@ fn retain_existing(
         volumes::check_permission(target, &names).command().clone(),
     ];
 
-    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = context.tools.run_all(&calls);
     let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
     if replies.iter().any(|reply| reply.stderr.contains("(Forbidden)")) {
         return Err(missing_permission(live.release()).into());

@@ -15,7 +15,6 @@ use crate::live::state::ClusterState;
 use crate::operations::backup::volumes::container;
 use crate::profile::Release;
 use crate::system::process::StdinPart;
-use crate::system::secret::SecretStore;
 use crate::system::units::parse_thousandths;
 
 /// The pod's time limit in seconds, which has to cover the pull of its images.
@@ -146,7 +145,7 @@ impl Task for TrialPod {
         }
 
         let outcome = wait::wait_for(run, &Condition::Running(self.name.clone()));
-        run.context.tools.run(self.delete(target).command(), &SecretStore::default()).ok();
+        run.context.tools.run(self.delete(target).command()).ok();
         outcome.context("the release was left as it is")
     }
 }

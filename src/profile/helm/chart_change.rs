@@ -166,9 +166,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::chart::{
-        ChartFamily, ChartLocation, ChartRef, Contents, ExternalChart,
-    };
+    use crate::chart::{ChartFamily, ChartLocation, ChartRef, Contents, ExternalChart};
     use crate::profile;
 
     fn local(family: ChartFamily, version: &str) -> ChartRef {

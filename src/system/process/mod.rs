@@ -288,14 +288,31 @@ impl CommandRunner {
     /// Runs a program until it ends or reaches its time limit.
     ///
     /// # Errors
+    /// The program cannot be started.
+    pub fn run(&self, call: &CommandSpec) -> Result<CommandOutput> {
+        self.run_with_secrets(call, &SecretStore::default())
+    }
+
+    /// Like [`Self::run`], for a call whose input has placeholders for secrets.
+    ///
+    /// # Errors
     /// The program cannot be started, or the secret for a placeholder is missing.
-    pub fn run(&self, call: &CommandSpec, secrets: &SecretStore) -> Result<CommandOutput> {
+    pub fn run_with_secrets(
+        &self,
+        call: &CommandSpec,
+        secrets: &SecretStore,
+    ) -> Result<CommandOutput> {
         self.answer(call, &mut || self.run_child(call, secrets, &AtomicBool::new(false)))
     }
 
     /// Runs several calls in parallel, up to a fixed number at a time. The results are in the order
     /// of the calls.
-    pub fn run_all(
+    pub fn run_all(&self, calls: &[CommandSpec]) -> Vec<Result<CommandOutput>> {
+        self.run_all_with_secrets(calls, &SecretStore::default())
+    }
+
+    /// Like [`Self::run_all`], for calls whose input has placeholders for secrets.
+    pub fn run_all_with_secrets(
         &self,
         calls: &[CommandSpec],
         secrets: &SecretStore,

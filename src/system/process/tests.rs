@@ -13,7 +13,7 @@ fn fills_placeholders_only_on_stdin() {
     secrets.insert(SecretKind::Password, Secret::new("canary").unwrap());
     let call = CommandSpec::new(Program::Named("cat".into()), Vec::<String>::new())
         .with_stdin(vec![StdinPart::Text("p=".into()), StdinPart::Secret(SecretKind::Password)]);
-    assert_eq!(*tools().run(&call, &secrets).unwrap().stdout, "p=Y2FuYXJ5");
+    assert_eq!(*tools().run_with_secrets(&call, &secrets).unwrap().stdout, "p=Y2FuYXJ5");
     assert_eq!(format!("{} < {}", call, call.stdin), "cat < p=(password)");
 }
 
@@ -21,7 +21,7 @@ fn fills_placeholders_only_on_stdin() {
 fn ends_a_process_at_its_time_limit() {
     let call = CommandSpec::new(Program::Named("sleep".into()), ["60"])
         .with_timeout(Duration::from_millis(50));
-    assert!(tools().run(&call, &SecretStore::default()).unwrap().timed_out);
+    assert!(tools().run(&call).unwrap().timed_out);
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn ends_a_process_after_the_last_needed_line() {
 fn starts_no_process_without_its_secret() {
     let call = CommandSpec::new(Program::Named("no-such-program".into()), [""])
         .with_stdin(vec![StdinPart::Secret(SecretKind::Password)]);
-    let Err(error) = tools().run(&call, &SecretStore::default()) else { panic!("it ran") };
+    let Err(error) = tools().run(&call) else { panic!("it ran") };
     assert!(error.to_string().contains("the password was never generated"), "{error}");
 }
 
@@ -61,7 +61,7 @@ fn ends_a_program_in_a_pod_that_prints_without_end() {
     let call = CommandSpec::new(Program::Named("yes".into()), ["y".repeat(1000)]);
     let call = CommandSpec { subcommand: Some("exec".into()), ..call };
 
-    let reply = CommandRunner::default().run(&call, &SecretStore::default()).unwrap();
+    let reply = CommandRunner::default().run(&call).unwrap();
     assert!(!reply.success() && !reply.timed_out);
     assert_eq!(reply.stdout.len() as u64, LARGEST_OUTPUT_OF_POD);
 }
@@ -69,6 +69,6 @@ fn ends_a_program_in_a_pod_that_prints_without_end() {
 #[test]
 fn starts_no_program_that_would_read_a_name_as_a_flag() {
     let call = CommandSpec::new(Program::Kubectl, ["logs", "--server=https://example.test"]);
-    let error = CommandRunner::default().run(&call, &SecretStore::default()).err().unwrap();
+    let error = CommandRunner::default().run(&call).err().unwrap();
     assert!(error.to_string().contains("would read it as a flag"), "{error}");
 }

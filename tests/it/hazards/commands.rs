@@ -7,9 +7,7 @@ use crate::harness::objects;
 use crate::harness::transcript::Transcript;
 use crate::harness::world::{PROFILE, World};
 use crate::lifecycle::scale::with_messages;
-use crate::{
-    applications, backup, doctor, expose, messages, migrate, recover, upgrade,
-};
+use crate::{applications, backup, doctor, expose, messages, migrate, recover, upgrade};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Access {

@@ -142,9 +142,9 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     dependencies.add_to(&mut plan);
 
     let check = check_archives(release, backup);
-    let mut exit_code = context.run_secondary_plan(&check, &mut SecretStore::default())?;
+    let mut exit_code = context.run_secondary_plan(&check)?;
     if exit_code == ExitCode::Success {
-        exit_code = context.run_plan(&plan, &mut credentials.secrets)?;
+        exit_code = context.run_plan_with_secrets(&plan, &mut credentials.secrets)?;
         old_release::report_kept_volumes(context, release);
     }
     Ok(exit_code)
@@ -162,10 +162,10 @@ fn resume(
     if !plan.steps.is_empty() {
         plan.timeout = context.timeout_or(restore.release.profile.timeouts.boot);
         if context.globals.dry_run {
-            return context.run_plan(&plan, secrets);
+            return context.run_plan_with_secrets(&plan, secrets);
         }
 
-        outcome = context.run_secondary_plan(&plan, secrets)?;
+        outcome = context.run_secondary_plan_with_secrets(&plan, secrets)?;
         match outcome {
             ExitCode::Success => output::print_status(restore.result()),
             ExitCode::PartialFailure => {}
@@ -187,7 +187,6 @@ fn count_existing(
     let Some(pod) = state.ready().next() else {
         return Ok(state.has_existing_data().then(LostMessages::default));
     };
-    let reply =
-        context.tools.run(&inventory::query(&release.target, pod), &SecretStore::default())?;
+    let reply = context.tools.run(&inventory::query(&release.target, pod))?;
     Ok(Some(inventory::read(&reply).as_ref().map(LostMessages::of).unwrap_or_default()))
 }

@@ -22,7 +22,7 @@ use crate::operations::credentials::{read_to_rotate, user_passwords};
 use crate::operations::deploy::steps::users as user_steps;
 use crate::profile::Release;
 use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords};
-use crate::system::secret::{Secret, SecretKind, SecretStore};
+use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
 
 pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<ExitCode> {
@@ -72,7 +72,7 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
         next_steps: vec![next.into()],
         ..Plan::new("credentials rotate", release, &state, steps)
     };
-    context.run_plan(&plan, &mut SecretStore::default())
+    context.run_plan(&plan)
 }
 
 fn write_binding(

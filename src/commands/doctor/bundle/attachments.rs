@@ -14,7 +14,6 @@ use crate::kube::target::{Origin, Target};
 use crate::live::failed_read::FailedRead;
 use crate::rabbitmq;
 use crate::system::process::{CommandOutput, CommandSpec};
-use crate::system::secret::SecretStore;
 
 /// The number of lines that are read of each log.
 const LOG_LINES: u32 = 2000;
@@ -41,7 +40,7 @@ impl Attachment {
 /// Reads all attachments in parallel. A read that fails is evidence, too.
 pub(super) fn fetch(context: &Context, snapshot: &Snapshot) -> Result<Vec<Attachment>> {
     let (files, calls): (Vec<_>, Vec<_>) = calls(snapshot).into_iter().unzip();
-    let replies = context.tools.run_all(&calls, &SecretStore::default());
+    let replies = context.tools.run_all(&calls);
     context.stop_if_interrupted()?;
 
     let mut attachments = Vec::new();

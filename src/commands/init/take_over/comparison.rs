@@ -168,7 +168,9 @@ impl ComparisonInput<'_> {
         let dry_run = helm::dry_run(&self.release.target, &chart, hidden(&self.snapshot.values));
         let dry_run = helm::with_server_lookup(dry_run);
         let mut manifests = Vec::new();
-        for reply in self.context.tools.run_all(&[dry_run.clone(), dry_run], self.secrets) {
+        for reply in
+            self.context.tools.run_all_with_secrets(&[dry_run.clone(), dry_run], self.secrets)
+        {
             manifests.extend(helm::read_rendered(&reply?).ok());
         }
 
@@ -185,7 +187,7 @@ impl ComparisonInput<'_> {
             all_values.into_iter().map(|values| template.clone().with_stdin(values)).collect();
 
         let mut manifests = Vec::new();
-        for reply in self.context.tools.run_all(&calls, self.secrets) {
+        for reply in self.context.tools.run_all_with_secrets(&calls, self.secrets) {
             manifests.push(match helm::read_template(&reply?) {
                 Ok(manifest) => Ok(without_hooks(manifest)),
                 Err(failure) => Err(failure.to_string()),

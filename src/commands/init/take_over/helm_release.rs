@@ -10,7 +10,6 @@ use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec};
-use crate::system::secret::SecretStore;
 use crate::system::yaml;
 use crate::text::{Command, Text, shell};
 
@@ -135,7 +134,7 @@ fn fetch_revision(
 }
 
 fn run_all(tools: &CommandRunner, calls: &[CommandSpec]) -> Result<Vec<CommandOutput>> {
-    tools.run_all(calls, &SecretStore::default()).into_iter().collect()
+    tools.run_all(calls).into_iter().collect()
 }
 
 /// The deployed revision, and the number of a later one that failed.

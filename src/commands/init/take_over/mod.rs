@@ -187,7 +187,7 @@ fn import(
         state: &state,
         warnings,
     })?;
-    context.run_plan(&plan, &mut secrets)
+    context.run_plan_with_secrets(&plan, &mut secrets)
 }
 
 fn parse_release_name(name: &str) -> Result<String, Failure> {

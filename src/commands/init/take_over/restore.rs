@@ -31,7 +31,7 @@ use crate::system::yaml;
 
 pub(super) fn fetch_record(context: &Context, target: &Target) -> Result<Option<String>> {
     let secret = format!("secret/{}-mqctl-credentials", target.release);
-    let reply = context.tools.run(&kubectl::get(target, &[secret]), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::get(target, &[secret]))?;
     if !reply.success() {
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }
@@ -86,7 +86,7 @@ pub(super) fn run(
         lease: None,
         ..Plan::new("init", &release, &state, steps)
     };
-    context.run_plan(&plan, &mut secrets)
+    context.run_plan_with_secrets(&plan, &mut secrets)
 }
 
 /// Makes the profile name the release on which it was found. The file and the kube context may have

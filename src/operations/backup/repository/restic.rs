@@ -10,7 +10,6 @@ use super::PASSWORD_VARIABLES;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program};
-use crate::system::secret::SecretStore;
 use crate::system::units::MAX_TIMEOUT;
 use crate::text::printable::one_line;
 
@@ -105,7 +104,7 @@ impl Restic<'_> {
     }
 
     fn run(&self, command: &CommandSpec) -> Result<CommandOutput> {
-        self.0.run(command, &SecretStore::default())
+        self.0.run(command)
     }
 
     fn require(&self, reply: CommandOutput) -> Result<CommandOutput> {

@@ -11,7 +11,6 @@ use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::operations::backup::manifest::Manifest;
 use crate::profile::Release;
-use crate::system::secret::SecretStore;
 
 /// Whether the profile or the running brokers have the same image repository and the same mount.
 /// The tag may differ, because the release may have been upgraded since.
@@ -23,7 +22,7 @@ pub(crate) fn is_familiar(context: &Context, live: &Release, manifest: &Manifest
     }
 
     let get = kubectl::get(target, &[format!("statefulset/{}", names.stateful_set)]);
-    let objects = kubectl::items(&context.tools.run(&get, &SecretStore::default())?);
+    let objects = kubectl::items(&context.tools.run(&get)?);
     let set = StatefulSet::find(&objects, &names.stateful_set)?;
 
     Ok(set.as_ref().and_then(StatefulSet::broker_container).is_some_and(|broker| {

@@ -15,7 +15,7 @@ use crate::engine::{Condition, LocalChange, Plan, Step};
 use crate::kube::{kubectl, objects};
 use crate::live::state::ClusterState;
 use crate::profile::Release;
-use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::secret::SecretKind;
 use tasks::{BootCopies, MarkVerified};
 
 pub(crate) mod image;
@@ -26,7 +26,7 @@ pub(crate) mod tasks;
 pub(crate) fn abandon(context: &Context, live: &Release) -> Result<Option<Plan>> {
     let release = Release { target: scratch::target(&live.target), ..live.clone() };
     let get = kubectl::get(&live.target, &[format!("namespace/{}", release.target.namespace)]);
-    if kubectl::items(&context.tools.run(&get, &SecretStore::default())?).is_empty() {
+    if kubectl::items(&context.tools.run(&get)?).is_empty() {
         return Ok(None);
     }
 
@@ -50,7 +50,7 @@ pub(crate) fn fetch_pull_secrets(
         return Ok(Vec::new());
     }
 
-    let reply = context.tools.run(&kubectl::get(&live.target, &names), &SecretStore::default())?;
+    let reply = context.tools.run(&kubectl::get(&live.target, &names))?;
     let mut secrets = kubectl::items(&reply);
     secrets.retain(|secret| secret["type"] == "kubernetes.io/dockerconfigjson");
     for secret in &mut secrets {

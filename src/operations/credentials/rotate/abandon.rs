@@ -28,7 +28,7 @@ pub(crate) fn run(context: &Context, name: Option<&str>, live: &Live) -> Result<
 
     let (mut plan, mut secrets) = prepare(context, release, kind)?;
     plan.command = "abandon";
-    context.run_plan(&plan.abandoning(), &mut secrets)
+    context.run_plan_with_secrets(&plan.abandoning(), &mut secrets)
 }
 
 fn prepare(context: &Context, release: &Release, kind: SecretKind) -> Result<(Plan, SecretStore)> {
