@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
-use crate::live::journal::{Change, Entry, Outcome};
+use crate::live::journal::{Entry, Outcome, RecordedChange};
 use crate::live::observe::{StateQuery, require_readable_journal};
 use crate::live::state::Unfinished;
 use crate::live::{Live, discovery};
@@ -144,7 +144,7 @@ impl History<'_> {
     }
 }
 
-fn describe(Change { field, old, new }: &Change) -> Vec<String> {
+fn describe(RecordedChange { field, old, new }: &RecordedChange) -> Vec<String> {
     match (old.as_slice(), new.as_slice()) {
         ([], []) => vec![format!("{field}: reordered")],
         ([old], [new]) => vec![format!("{field}: {old} -> {new}")],

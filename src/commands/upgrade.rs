@@ -7,7 +7,7 @@ use crate::commands::options::upgrade::UpgradeOptions;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::operations::deploy::prepare::{self};
-use crate::operations::deploy::release_change::Operation;
+use crate::operations::deploy::release_change::DeployCommand;
 
 /// Apply a changed profile to a running release
 ///
@@ -37,6 +37,7 @@ pub struct UpgradeArgs {
 }
 
 pub(crate) fn run(args: &UpgradeArgs, context: &Context) -> Result<ExitCode> {
-    let operation = Operation::Upgrade { enable_feature_flags: args.options.enable_feature_flags };
+    let operation =
+        DeployCommand::Upgrade { enable_feature_flags: args.options.enable_feature_flags };
     prepare::run_with_prerequisites(context, || args.options.prepare(Some(operation), context))
 }

@@ -3,7 +3,7 @@
 use super::lost_messages::LostMessages;
 use crate::diagnosis::drift::{self, Difference};
 use crate::diagnosis::lint::{self, LintWarning};
-use crate::live::journal::Change;
+use crate::live::journal::RecordedChange;
 use crate::ui::page::Page;
 
 /// The explanations, differences and lint warnings of a plan.
@@ -13,7 +13,7 @@ pub struct PlanNotes {
     pub summary: Option<String>,
     pub overview: Option<Overview>,
     /// For the history: how the profile differs from the one that was applied last.
-    pub profile_changes: Vec<Change>,
+    pub profile_changes: Vec<RecordedChange>,
     /// Pairs of a label and a text: the reason, the costs, the effect on clients, and how to go
     /// back.
     pub explanations: Vec<(&'static str, String)>,

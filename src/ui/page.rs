@@ -129,7 +129,7 @@ impl Page {
             match block {
                 Block::Line { head, body } => texts.push(text![head, body]),
                 Block::Table(table) => {
-                    texts.extend(table.rows.iter().map(|row| Text::join(row, " ")))
+                    texts.extend(table.rows.iter().map(|row| Text::join(row, " ")));
                 }
             }
         }

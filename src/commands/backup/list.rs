@@ -26,7 +26,7 @@ use crate::ui::page::{Page, Table};
 #[command(after_help = "\
 Example:
   mqctl backup list prodmq --repository backups     show those in a folder")]
-pub struct ListArgs {
+pub struct BackupListArgs {
     #[command(flatten)]
     pub place: RepositoryArgs,
 }
@@ -79,7 +79,7 @@ impl Summary {
     }
 }
 
-pub(super) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
+pub(super) fn run(args: &BackupListArgs, context: &Context) -> Result<ExitCode> {
     let release = args.place.load(context)?;
     let repository = args.place.open(context, &release)?;
 

@@ -42,7 +42,7 @@ pub struct BackupArgs {
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
     Create(create::CreateArgs),
-    List(list::ListArgs),
+    List(list::BackupListArgs),
     Verify(verify::VerifyArgs),
     Restore(restore::RestoreArgs),
 }

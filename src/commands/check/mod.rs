@@ -24,7 +24,7 @@ use crate::profile::{self, Release, draft};
 use crate::text::{Text, mqctl, text};
 use crate::ui::output;
 use page::Status::{Failed, Passed, Skipped, Unknown};
-use page::{CheckReport, Outcome};
+use page::{CheckOutcome, CheckReport};
 
 mod files;
 mod page;
@@ -100,9 +100,9 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     Ok(report.exit_code())
 }
 
-fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str, Outcome)>> {
+fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str, CheckOutcome)>> {
     if let Err(error) = context.require_tools() {
-        return Ok(without_cluster(Outcome::from_error(Failed, &error)));
+        return Ok(without_cluster(CheckOutcome::from_error(Failed, &error)));
     }
 
     let options = install_options::fetch(&context.tools, &release.target);
@@ -116,11 +116,11 @@ fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str,
         Err(error) if error::error_code_of(&error) == Some(ErrorCode::Operator) => {
             return Ok(vec![
                 ("tools", check_tools(&options)),
-                ("operator", Outcome::from_error(Failed, &error)),
+                ("operator", CheckOutcome::from_error(Failed, &error)),
                 ("storage", check_storage(release, &options)),
             ]);
         }
-        Err(error) => (Outcome::from_error(Unknown, &error), ClusterState::default()),
+        Err(error) => (CheckOutcome::from_error(Unknown, &error), ClusterState::default()),
     };
     context.stop_if_interrupted()?;
 
@@ -135,40 +135,45 @@ fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str,
     ])
 }
 
-fn without_cluster(tools: Outcome) -> Vec<(&'static str, Outcome)> {
+fn without_cluster(tools: CheckOutcome) -> Vec<(&'static str, CheckOutcome)> {
     let mut checks = vec![("tools", tools)];
     for name in ["namespace", "permissions", "storage", "admission", "references"] {
-        checks.push((name, Outcome::new(Unknown, "needs helm, kubectl and a reachable cluster")));
+        checks.push((
+            name,
+            CheckOutcome::new(Unknown, "needs helm, kubectl and a reachable cluster"),
+        ));
     }
     checks
 }
 
-fn check_tools(options: &InstallOptions) -> Outcome {
+fn check_tools(options: &InstallOptions) -> CheckOutcome {
     if !options.missing.is_empty() {
         let status = if options.is_reachable { Failed } else { Unknown };
-        return Outcome::new(status, options.missing.join("; "));
+        return CheckOutcome::new(status, options.missing.join("; "));
     }
 
     match &options.versions {
-        Some(versions) => Outcome::new(Passed, versions),
-        None => Outcome::new(
+        Some(versions) => CheckOutcome::new(Passed, versions),
+        None => CheckOutcome::new(
             Unknown,
             "`kubectl version` did not report the versions of kubectl and Kubernetes",
         ),
     }
 }
 
-fn check_namespace(release: &Release, state: &ClusterState) -> Outcome {
+fn check_namespace(release: &Release, state: &ClusterState) -> CheckOutcome {
     if let Err(error) = observe::require_can_change(state, &release.target) {
-        return Outcome::from_error(Failed, &error);
+        return CheckOutcome::from_error(Failed, &error);
     }
 
     let name = &release.target.namespace;
     match state.namespace {
-        Existence::Present(()) => Outcome::new(Passed, format!("`{name}` exists")),
-        Existence::Missing => Outcome::new(Passed, format!("the installation creates `{name}`")),
+        Existence::Present(()) => CheckOutcome::new(Passed, format!("`{name}` exists")),
+        Existence::Missing => {
+            CheckOutcome::new(Passed, format!("the installation creates `{name}`"))
+        }
         Existence::Unknown => {
-            Outcome::new(Unknown, format!("no permission to read namespace `{name}`"))
+            CheckOutcome::new(Unknown, format!("no permission to read namespace `{name}`"))
         }
     }
 }
@@ -177,7 +182,7 @@ fn check_permissions(
     context: &Context,
     release: &Release,
     namespace: Existence,
-) -> Result<Outcome> {
+) -> Result<CheckOutcome> {
     let mut needed = [&install_permissions(&release.profile)[..], &LEASE_PERMISSIONS].concat();
     if release.profile.expose.is_some() {
         let additional = EXPOSE_PERMISSIONS
@@ -193,33 +198,33 @@ fn check_permissions(
     let reply = context.tools.run(&reviews)?;
     let state = ClusterState { denied: permissions::denied(&reply), ..ClusterState::default() };
     if let Err(error) = observe::require_permissions_in(&needed, &state, &release.target) {
-        return Ok(Outcome::from_error(Failed, &error));
+        return Ok(CheckOutcome::from_error(Failed, &error));
     }
 
     let total = needed.len();
     if permissions::count_allowed(&reply) == total {
         let message = format!("you have all {total} permissions for an installation");
-        return Ok(Outcome::new(Passed, message));
+        return Ok(CheckOutcome::new(Passed, message));
     }
     if reply.success() {
-        return Ok(Outcome::new(Unknown, "the answer of the API server is incomplete"));
+        return Ok(CheckOutcome::new(Unknown, "the answer of the API server is incomplete"));
     }
     let reason = kubectl::last_error_line(&reply);
-    Ok(Outcome::new(Unknown, format!("the access review failed: {reason}")))
+    Ok(CheckOutcome::new(Unknown, format!("the access review failed: {reason}")))
 }
 
-fn check_storage(release: &Release, options: &InstallOptions) -> Outcome {
+fn check_storage(release: &Release, options: &InstallOptions) -> CheckOutcome {
     let class = release.profile.storage.class.as_deref();
     if let Some(problem) = options.missing_class(class) {
         let hint = Text::setting("storage: {class: NAME}").comment("in the profile");
-        return Outcome::new(Failed, problem).hint(hint);
+        return CheckOutcome::new(Failed, problem).hint(hint);
     }
 
     match class.or(options.default_class()) {
         Some(class) if options.classes.is_some() => {
-            Outcome::new(Passed, format!("StorageClass `{class}` exists"))
+            CheckOutcome::new(Passed, format!("StorageClass `{class}` exists"))
         }
-        _ => Outcome::new(Unknown, "no permission to list StorageClasses"),
+        _ => CheckOutcome::new(Unknown, "no permission to list StorageClasses"),
     }
 }
 
@@ -228,56 +233,59 @@ fn check_admission(
     release: &Release,
     state: &ClusterState,
     rendered: &ObjectSource,
-) -> Result<Outcome> {
+) -> Result<CheckOutcome> {
     if let Some(failure) = preconditions::other_chart(release, state) {
-        return Ok(Outcome::from_error(Failed, &failure.into()));
+        return Ok(CheckOutcome::from_error(Failed, &failure.into()));
     }
 
     // The dry run would collide with the existing pods.
     if state.release.is_present() || state.stateful_set.is_some() {
-        return Ok(Outcome::new(Skipped, format!("`{}` is installed already", release.name())));
+        return Ok(CheckOutcome::new(
+            Skipped,
+            format!("`{}` is installed already", release.name()),
+        ));
     }
 
     let objects = match rendered {
         ObjectSource::ByHelm(objects) if !objects.is_empty() => objects,
-        ObjectSource::Refused(reason) => return Ok(Outcome::new(Failed, reason)),
-        ObjectSource::Unreached(reason) => return Ok(Outcome::new(Unknown, reason)),
-        _ => return Ok(Outcome::new(Unknown, "Helm rendered no objects")),
+        ObjectSource::Refused(reason) => return Ok(CheckOutcome::new(Failed, reason)),
+        ObjectSource::Unreached(reason) => return Ok(CheckOutcome::new(Unknown, reason)),
+        _ => return Ok(CheckOutcome::new(Unknown, "Helm rendered no objects")),
     };
 
     let dry_run = preview::dry_run_install(&release.target, state.namespace, objects);
     let reply = context.tools.run(&dry_run)?;
     if let Some(failure) = preview::install_rejection(&reply, state.namespace) {
-        return Ok(Outcome::from_error(Failed, &context.advise(failure.into())));
+        return Ok(CheckOutcome::from_error(Failed, &context.advise(failure.into())));
     }
 
     let place = if state.namespace == Existence::Missing { " in namespace `default`" } else { "" };
     if !reply.success() {
         let reason = kubectl::last_error_line(&reply);
-        return Ok(Outcome::new(Unknown, format!("the dry run{place} failed: {reason}")));
+        return Ok(CheckOutcome::new(Unknown, format!("the dry run{place} failed: {reason}")));
     }
-    Ok(Outcome::new(Passed, format!("a dry run{place} accepts all objects")))
+    Ok(CheckOutcome::new(Passed, format!("a dry run{place} accepts all objects")))
 }
 
-fn check_references(context: &Context, release: &Release, rendered: &ObjectSource) -> Outcome {
+fn check_references(context: &Context, release: &Release, rendered: &ObjectSource) -> CheckOutcome {
     let ObjectSource::ByHelm(objects) = rendered else {
-        return Outcome::new(Unknown, "Helm could not render the chart");
+        return CheckOutcome::new(Unknown, "Helm could not render the chart");
     };
     let Some(set) = references::rendered_set(release, objects) else {
-        return Outcome::new(Unknown, "Helm rendered no StatefulSet for the brokers");
+        return CheckOutcome::new(Unknown, "Helm rendered no StatefulSet for the brokers");
     };
 
     let planned = Planned::by_deploy(release, objects, &[]);
     let report = match references::check(&context.tools, &release.target, &set, &planned) {
         Ok(report) => report,
-        Err(error) => return Outcome::from_error(Unknown, &error),
+        Err(error) => return CheckOutcome::from_error(Unknown, &error),
     };
 
     if let Some(failure) = report.refusal(release) {
-        return Outcome::from_error(Failed, &failure.into());
+        return CheckOutcome::from_error(Failed, &failure.into());
     }
     match report.warning() {
-        Some(warning) => Outcome::new(Unknown, warning),
-        None => Outcome::new(Passed, "no object that the pods refer to is missing"),
+        Some(warning) => CheckOutcome::new(Unknown, warning),
+        None => CheckOutcome::new(Passed, "no object that the pods refer to is missing"),
     }
 }

@@ -17,10 +17,10 @@ pub(super) struct CheckReport<'a> {
     pub(super) target: &'a Target,
     /// `None` if mqctl has checked the default settings.
     pub(super) profile: Option<&'a str>,
-    pub(super) checks: Vec<(&'static str, Outcome)>,
+    pub(super) checks: Vec<(&'static str, CheckOutcome)>,
 }
 
-pub(super) struct Outcome {
+pub(super) struct CheckOutcome {
     status: Status,
     /// The refusal of a policy may have several lines.
     message: String,
@@ -126,7 +126,7 @@ impl CheckReport<'_> {
     }
 }
 
-impl Outcome {
+impl CheckOutcome {
     pub(super) fn new(status: Status, message: impl Into<String>) -> Self {
         Self { status, message: message.into(), hints: Vec::new() }
     }

@@ -36,7 +36,7 @@ const NOTABLE_IDLE: usize = 10;
 Examples:
   mqctl clients list prodmq            one row for each workload
   mqctl clients list prodmq --pods     one row for each pod")]
-pub struct ListArgs {
+pub struct ClientsListArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
@@ -47,7 +47,7 @@ pub struct ListArgs {
     pub sampling: SamplingArgs,
 }
 
-pub(super) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
+pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode> {
     let query = TrafficQuery {
         window: args.sampling.sample,
         queues: QueueSelection::None,
@@ -88,11 +88,11 @@ fn fetch_refused_logins(
 }
 
 /// `None` if the rates are unknown.
-fn measured(args: &ListArgs, applications: &Applications, rate: f64) -> Option<f64> {
+fn measured(args: &ClientsListArgs, applications: &Applications, rate: f64) -> Option<f64> {
     args.sampling.measured(rate).filter(|_| !applications.traffic.lacks_statistics)
 }
 
-fn to_json(args: &ListArgs, release: &Release, applications: &Applications) -> Value {
+fn to_json(args: &ClientsListArgs, release: &Release, applications: &Applications) -> Value {
     let mut clients = Vec::new();
     for (ClientId { address, user }, client) in &applications.traffic.clients {
         let mut entry = json!(client);
@@ -114,7 +114,7 @@ fn to_json(args: &ListArgs, release: &Release, applications: &Applications) -> V
     })
 }
 
-fn page(args: &ListArgs, release: &Release, applications: &Applications) -> Page {
+fn page(args: &ClientsListArgs, release: &Release, applications: &Applications) -> Page {
     let Applications { traffic, addresses, .. } = applications;
     let connections: usize = traffic.clients.values().map(|client| client.connections).sum();
     let mut page = Page::new();
@@ -150,7 +150,7 @@ fn page(args: &ListArgs, release: &Release, applications: &Applications) -> Page
     page
 }
 
-fn row(args: &ListArgs, applications: &Applications, group: &[&ClientId]) -> [String; 8] {
+fn row(args: &ClientsListArgs, applications: &Applications, group: &[&ClientId]) -> [String; 8] {
     let Applications { traffic, addresses, .. } = applications;
     let ClientId { address, user } = group[0];
     let pods = applications.pods(group);

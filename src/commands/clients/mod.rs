@@ -25,7 +25,7 @@ pub struct ClientsArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum ClientsCommand {
-    List(list::ListArgs),
+    List(list::ClientsListArgs),
     Close(close::CloseArgs),
 }
 

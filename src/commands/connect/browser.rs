@@ -1,7 +1,7 @@
 //! Opens the management page. The password goes to the clipboard and not into the URL, because all
 //! users of a computer can read the arguments of a browser.
 
-use super::endpoint::{Endpoint, Login};
+use super::endpoint::{ClientLogin, Endpoint};
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::profile::Profile;
@@ -32,7 +32,12 @@ pub(super) fn management_endpoint(endpoints: &[Endpoint]) -> Result<&Endpoint, F
     })
 }
 
-pub(super) fn open(context: &Context, profile: &Profile, management: &Endpoint, login: Login<'_>) {
+pub(super) fn open(
+    context: &Context,
+    profile: &Profile,
+    management: &Endpoint,
+    login: ClientLogin<'_>,
+) {
     let password = login.password.map_or("", Secret::reveal);
     let is_copied =
         COPY.iter().any(|(program, args)| CommandRunner::start_detached(program, args, password));

@@ -20,14 +20,14 @@ pub(super) struct Endpoint {
 
 /// The credentials in a URL.
 #[derive(Clone, Copy)]
-pub(super) struct Login<'a> {
+pub(super) struct ClientLogin<'a> {
     pub(super) username: &'a str,
     pub(super) password: Option<&'a Secret>,
     /// The virtual host of an entry of `users`. `None` for the administrator.
     pub(super) vhost: Option<&'a str>,
 }
 
-impl Login<'_> {
+impl ClientLogin<'_> {
     pub(super) fn without_password(self) -> Self {
         Self { password: None, ..self }
     }
@@ -90,7 +90,7 @@ pub(super) fn url_variable(protocol: ExposedPort) -> String {
 }
 
 impl Endpoint {
-    pub(super) fn url(&self, login: Login<'_>) -> Zeroizing<String> {
+    pub(super) fn url(&self, login: ClientLogin<'_>) -> Zeroizing<String> {
         let scheme = self.protocol.scheme();
         let is_metrics = self.protocol.name().starts_with("prometheus");
 

@@ -26,7 +26,7 @@ use crate::system::process::{self, Output};
 use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
 use crate::ui::{output, spinner};
-use endpoint::{Endpoint, Login, url_variable};
+use endpoint::{ClientLogin, Endpoint, url_variable};
 use forward::Forwarder;
 
 mod authority;
@@ -103,7 +103,7 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
         Some(user) => Some(user::fetch_password(context, &release, user)?),
         None => Some(find_password(context, &release.profile, state.into_state())?),
     };
-    let login = Login {
+    let login = ClientLogin {
         username: args.user.as_ref().unwrap_or(administrator),
         password: password.as_ref(),
         vhost: user.as_ref().map(ApplicationUser::vhost),
@@ -196,7 +196,7 @@ fn find_password(context: &Context, profile: &Profile, state: ClusterState) -> R
 /// Returns the environment variables for the command.
 fn variables(
     endpoints: &[Endpoint],
-    login: Login<'_>,
+    login: ClientLogin<'_>,
     ca_file: Option<&Path>,
 ) -> Vec<(String, Zeroizing<String>)> {
     let mut variables: Vec<_> = endpoints
@@ -227,7 +227,7 @@ fn variables(
 fn list_urls(
     release: &Release,
     endpoints: &[Endpoint],
-    login: Login<'_>,
+    login: ClientLogin<'_>,
     ca_file: Option<&Path>,
 ) -> String {
     let mut lines = vec![release.target.headline(), String::new()];
@@ -244,7 +244,7 @@ fn list_urls(
 fn to_json(
     release: &Release,
     endpoints: &[Endpoint],
-    login: Login<'_>,
+    login: ClientLogin<'_>,
     ca_file: Option<&Path>,
 ) -> Value {
     let mut connection = json!({

@@ -12,14 +12,14 @@ use crate::profile::Release;
 use crate::system::secret::SecretKind;
 use crate::ui::output;
 
-pub(super) struct Comparison {
+pub(super) struct CredentialComparison {
     pub(super) views: Vec<CredentialView>,
     /// `None` if nothing differs, but a broker did not answer.
     pub(super) agree: Option<bool>,
     outdated: Vec<PasswordCopy>,
 }
 
-impl Comparison {
+impl CredentialComparison {
     /// Warns of outdated copies of the password, and returns the exit code.
     pub(super) fn conclude(&self, release: &Release) -> ExitCode {
         report_outdated(release, &self.outdated);
@@ -36,7 +36,7 @@ pub(super) fn fetch(
     release: &Release,
     local: &ResolvedCredentials,
     state: &ClusterState,
-) -> Result<Comparison> {
+) -> Result<CredentialComparison> {
     let Release { profile, target, .. } = release;
     let user = &profile.credentials.username;
     let answers = broker_check::ask(context, target, user, state.running(), &local.secrets)?;
@@ -68,7 +68,7 @@ pub(super) fn fetch(
         None
     };
 
-    Ok(Comparison { views, agree, outdated })
+    Ok(CredentialComparison { views, agree, outdated })
 }
 
 fn report_outdated(release: &Release, outdated: &[PasswordCopy]) {

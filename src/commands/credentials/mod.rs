@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use adopt::AdoptArgs;
 use rotate::RotateArgs;
-use show::ShowArgs;
+use show::CredentialsShowArgs;
 
 pub mod adopt;
 mod comparison;
@@ -27,7 +27,7 @@ pub struct CredentialsArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum CredentialsCommand {
-    Show(ShowArgs),
+    Show(CredentialsShowArgs),
     Adopt(AdoptArgs),
     Rotate(RotateArgs),
 }

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::comparison::{self, Comparison};
+use super::comparison::{self, CredentialComparison};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
@@ -30,7 +30,7 @@ use crate::ui::page::{Page, Table};
 #[command(after_help = "Examples:
   mqctl credentials show prodmq              compare the fingerprints
   mqctl credentials show prodmq --reveal     print the secrets")]
-pub struct ShowArgs {
+pub struct CredentialsShowArgs {
     /// Profile name (reads profiles/NAME.yaml)
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
@@ -48,12 +48,12 @@ struct CredentialsReport<'a> {
     /// mqctl's own Secret if the cluster has it, or why it could not be read.
     cluster: &'a Result<Option<SecretStore>>,
     certificates: Option<Certificates<'a>>,
-    comparison: Option<&'a Comparison>,
+    comparison: Option<&'a CredentialComparison>,
     /// Whether the secrets themselves are shown.
     reveal: bool,
 }
 
-pub(crate) fn run(args: &ShowArgs, context: &Context) -> Result<ExitCode> {
+pub(crate) fn run(args: &CredentialsShowArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
     if args.reveal && !args.force {

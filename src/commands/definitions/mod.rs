@@ -51,7 +51,7 @@ pub struct DefinitionsArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum DefinitionsCommand {
-    Export(ExportArgs),
+    Export(DefinitionsExportArgs),
     Import(ImportArgs),
     Diff(DiffArgs),
     Sync(SyncArgs),
@@ -64,7 +64,7 @@ pub enum DefinitionsCommand {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   mqctl definitions export prodmq --file backup.json     save a backup")]
-pub struct ExportArgs {
+pub struct DefinitionsExportArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
@@ -121,7 +121,7 @@ pub(crate) fn run(args: &DefinitionsArgs, context: &Context) -> Result<ExitCode>
     }
 }
 
-fn export(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
+fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
     let file = match &args.file {

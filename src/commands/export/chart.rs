@@ -21,7 +21,7 @@ pub struct ChartArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum ChartCommand {
-    Export(ExportArgs),
+    Export(ChartExportArgs),
     /// Show version, digest and default values of the built-in chart
     #[command(after_help = "\
 Example:
@@ -37,7 +37,7 @@ Example:
 #[command(after_help = "\
 Example:
   mqctl chart export charts/rabbitmq     write the chart into this folder")]
-pub struct ExportArgs {
+pub struct ChartExportArgs {
     /// Directory for the chart; must be new or empty
     #[arg(value_name = "DIR")]
     pub folder: PathBuf,

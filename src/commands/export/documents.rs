@@ -6,7 +6,7 @@
 use serde_json::{Value, json};
 
 use super::Export;
-use super::source::{Destination, Source};
+use super::source::{ChartOrigin, ExportTool};
 use crate::diagnosis::drift::exposure::{self, ExposeInput};
 use crate::live::state::ClusterState;
 use crate::profile::Release;
@@ -18,11 +18,11 @@ const CHART_LAYER: &str = "application/vnd.cncf.helm.chart.content.v1.tar+gzip";
 impl Export<'_> {
     pub(super) fn to_yaml(&self) -> String {
         let mut documents = match &self.destination {
-            Destination::Flux(source) => self.flux(source).iter().map(to_yaml).collect(),
-            Destination::Argo(source) => vec![to_yaml(&self.argo(source))],
-            Destination::Helmfile(source) => vec![to_yaml(&self.helmfile(source))],
-            Destination::Values => vec![to_yaml(&self.values)],
-            Destination::Manifests => self.manifests(),
+            ExportTool::Flux(source) => self.flux(source).iter().map(to_yaml).collect(),
+            ExportTool::Argo(source) => vec![to_yaml(&self.argo(source))],
+            ExportTool::Helmfile(source) => vec![to_yaml(&self.helmfile(source))],
+            ExportTool::Values => vec![to_yaml(&self.values)],
+            ExportTool::Manifests => self.manifests(),
         };
         documents.extend(self.external_service().as_ref().map(to_yaml));
 
@@ -40,7 +40,7 @@ impl Export<'_> {
     /// mqctl's Service for external clients, if the format is a list of objects for the release's
     /// namespace.
     pub(super) fn external_service(&self) -> Option<Value> {
-        if !matches!(self.destination, Destination::Flux(_) | Destination::Manifests) {
+        if !matches!(self.destination, ExportTool::Flux(_) | ExportTool::Manifests) {
             return None;
         }
 
@@ -54,7 +54,7 @@ impl Export<'_> {
 
     /// The source and the Helm release. It has no remediation: a rollback of RabbitMQ can be a
     /// downgrade, which the brokers refuse.
-    fn flux(&self, source: &Source) -> [Value; 2] {
+    fn flux(&self, source: &ChartOrigin) -> [Value; 2] {
         let Release { profile, target, .. } = self.release;
         let (chart, version) = profile.chart_name_and_version();
         let metadata = json!({"name": target.release, "namespace": target.namespace});
@@ -70,12 +70,12 @@ impl Export<'_> {
         });
         let reference = json!({"kind": kind, "name": target.release});
         match source {
-            Source::Oci(_) => spec["chartRef"] = reference,
-            Source::Http(_) => {
+            ChartOrigin::Oci(_) => spec["chartRef"] = reference,
+            ChartOrigin::Http(_) => {
                 spec["chart"] =
                     json!({"spec": {"chart": chart, "version": version, "sourceRef": reference}});
             }
-            Source::Folder { path, .. } => {
+            ChartOrigin::Folder { path, .. } => {
                 spec["chart"] = json!({"spec": {"chart": path, "sourceRef": reference}});
             }
         }
@@ -97,10 +97,10 @@ impl Export<'_> {
     }
 
     /// The kind and the `spec` of the source.
-    fn flux_source(&self, source: &Source) -> (&'static str, Value) {
+    fn flux_source(&self, source: &ChartOrigin) -> (&'static str, Value) {
         let (chart, version) = self.release.profile.chart_name_and_version();
         match source {
-            Source::Oci(url) => {
+            ChartOrigin::Oci(url) => {
                 let spec = json!({
                     "url": format!("{url}/{chart}"),
                     // A tag cannot contain `+`, so Helm pushes such a version with `_`.
@@ -109,8 +109,8 @@ impl Export<'_> {
                 });
                 ("OCIRepository", spec)
             }
-            Source::Http(url) => ("HelmRepository", json!({"url": url})),
-            Source::Folder { url, branch, .. } => {
+            ChartOrigin::Http(url) => ("HelmRepository", json!({"url": url})),
+            ChartOrigin::Folder { url, branch, .. } => {
                 ("GitRepository", json!({"url": url, "ref": {"branch": branch}}))
             }
         }
@@ -119,17 +119,17 @@ impl Export<'_> {
     /// An Application without automatic sync, which would undo `mqctl stop` and the steps of a
     /// recovery. It has the name of the release, because Argo CD may write its name into the label
     /// `app.kubernetes.io/instance`.
-    fn argo(&self, source: &Source) -> Value {
+    fn argo(&self, source: &ChartOrigin) -> Value {
         let target = &self.release.target;
         let (chart, version) = self.release.profile.chart_name_and_version();
 
         let mut origin = match source {
-            Source::Oci(url) | Source::Http(url) => json!({
+            ChartOrigin::Oci(url) | ChartOrigin::Http(url) => json!({
                 "repoURL": url.trim_start_matches("oci://"),
                 "chart": chart,
                 "targetRevision": version,
             }),
-            Source::Folder { url, branch, path } => {
+            ChartOrigin::Folder { url, branch, path } => {
                 json!({"repoURL": url, "path": path, "targetRevision": branch})
             }
         };
@@ -152,14 +152,14 @@ impl Export<'_> {
         })
     }
 
-    fn helmfile(&self, source: &Source) -> Value {
+    fn helmfile(&self, source: &ChartOrigin) -> Value {
         let Release { profile, target, .. } = self.release;
         let (chart, version) = profile.chart_name_and_version();
 
         let mut file = json!({});
         let mut release = match source {
-            Source::Oci(url) => json!({"chart": format!("{url}/{chart}"), "version": version}),
-            Source::Http(url) => {
+            ChartOrigin::Oci(url) => json!({"chart": format!("{url}/{chart}"), "version": version}),
+            ChartOrigin::Http(url) => {
                 // Helmfile adds the repository to Helm under this name, and replaces another one of
                 // the same name.
                 let name = format!("{}-charts", target.release);
@@ -167,8 +167,10 @@ impl Export<'_> {
                 json!({"chart": format!("{name}/{chart}"), "version": version})
             }
             // Helmfile takes `charts/rabbitmq` for a chart in the repository `charts`.
-            Source::Folder { path, .. } if path.starts_with(['.', '/']) => json!({"chart": path}),
-            Source::Folder { path, .. } => json!({"chart": format!("./{path}")}),
+            ChartOrigin::Folder { path, .. } if path.starts_with(['.', '/']) => {
+                json!({"chart": path})
+            }
+            ChartOrigin::Folder { path, .. } => json!({"chart": format!("./{path}")}),
         };
 
         release["name"] = json!(target.release);

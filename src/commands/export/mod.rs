@@ -19,7 +19,7 @@ use crate::profile::Release;
 use crate::system::process::Program;
 use crate::ui::output;
 use rendering::Rendering;
-use source::Destination;
+use source::ExportTool;
 
 pub(crate) mod chart;
 mod documents;
@@ -95,7 +95,7 @@ pub enum ExportFormat {
 /// The input of the documents and the notes.
 struct Export<'a> {
     release: &'a Release,
-    destination: Destination,
+    destination: ExportTool,
     /// `None` if mqctl has not read the cluster.
     state: Option<ClusterState>,
     values: Value,
@@ -106,7 +106,7 @@ pub(crate) fn run(args: &ExportArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load_with_policy(Some(&args.name), LookupPolicy::Always)?;
     context.tools.require_installed(&Program::Helm)?;
     rendering::require_secret_references(&release.profile)?;
-    let destination = Destination::find(context, args, &release.profile)?;
+    let destination = ExportTool::find(context, args, &release.profile)?;
 
     let state = if args.offline {
         None

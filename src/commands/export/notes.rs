@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::Export;
-use super::source::Destination;
+use super::source::ExportTool;
 use crate::live::state::volume_settings::INITIAL_QUEUE_TYPE;
 use crate::system::secret::{KEYS, SecretKind};
 use crate::text::{Text, mqctl, text};
@@ -137,7 +137,7 @@ impl Export<'_> {
 
     fn chart(&self) -> Option<Note> {
         let profile = &self.release.profile;
-        if !profile.uses_embedded_chart() || matches!(self.destination, Destination::Manifests) {
+        if !profile.uses_embedded_chart() || matches!(self.destination, ExportTool::Manifests) {
             return None;
         }
 

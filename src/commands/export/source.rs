@@ -12,15 +12,15 @@ use crate::helm;
 use crate::profile::Profile;
 
 /// The tool that gets the export, with its source of the chart.
-pub(super) enum Destination {
-    Flux(Source),
-    Argo(Source),
-    Helmfile(Source),
+pub(super) enum ExportTool {
+    Flux(ChartOrigin),
+    Argo(ChartOrigin),
+    Helmfile(ChartOrigin),
     Values,
     Manifests,
 }
 
-pub(super) enum Source {
+pub(super) enum ChartOrigin {
     /// A registry, as `oci://HOST/PATH` without the name of the chart.
     Oci(String),
     /// The URL of a Helm repository.
@@ -29,13 +29,13 @@ pub(super) enum Source {
     Folder { url: String, branch: String, path: String },
 }
 
-impl Destination {
+impl ExportTool {
     pub(super) fn find(context: &Context, args: &ExportArgs, profile: &Profile) -> Result<Self> {
         let has_source = args.helm_repository.is_some() || args.chart_path.is_some();
         Ok(match args.format {
-            ExportFormat::Flux => Self::Flux(Source::find(context, args, profile)?),
-            ExportFormat::Argo => Self::Argo(Source::find(context, args, profile)?),
-            ExportFormat::Helmfile => Self::Helmfile(Source::find(context, args, profile)?),
+            ExportFormat::Flux => Self::Flux(ChartOrigin::find(context, args, profile)?),
+            ExportFormat::Argo => Self::Argo(ChartOrigin::find(context, args, profile)?),
+            ExportFormat::Helmfile => Self::Helmfile(ChartOrigin::find(context, args, profile)?),
             _ if has_source => {
                 let text = "only `flux`, `argo` and `helmfile` name a source of the chart";
                 return Err(usage(text).into());
@@ -46,7 +46,7 @@ impl Destination {
     }
 }
 
-impl Source {
+impl ChartOrigin {
     /// Takes the source from the flags, or else from the profile.
     fn find(context: &Context, args: &ExportArgs, profile: &Profile) -> Result<Self> {
         if let Some(url) = &args.helm_repository {

@@ -20,14 +20,14 @@ use crate::system::{secrets_file, yaml};
 pub(super) struct Field {
     pub(super) path: String,
     pub(super) value: Value,
-    pub(super) from: Origin,
+    pub(super) from: FieldOrigin,
     #[serde(rename = "passedAs")]
-    pub(super) passed_as: Destination,
+    pub(super) passed_as: FieldDestination,
 }
 
 #[derive(Serialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
-pub(super) enum Origin {
+pub(super) enum FieldOrigin {
     Profile {
         line: usize,
     },
@@ -51,7 +51,7 @@ pub(super) enum Origin {
     },
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for FieldOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Profile { line } => write!(f, "line {line}"),
@@ -67,7 +67,7 @@ impl fmt::Display for Origin {
 
 #[derive(Serialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
-pub(super) enum Destination {
+pub(super) enum FieldDestination {
     /// The value of the chart at this path.
     Value { path: String },
     /// This argument of `helm`.
@@ -82,7 +82,7 @@ pub(super) enum Destination {
     None,
 }
 
-impl fmt::Display for Destination {
+impl fmt::Display for FieldDestination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Value { .. } => "values",
@@ -95,8 +95,8 @@ impl fmt::Display for Destination {
     }
 }
 
-fn helm(argument: &'static str) -> Destination {
-    Destination::Helm { argument }
+fn helm(argument: &'static str) -> FieldDestination {
+    FieldDestination::Helm { argument }
 }
 
 impl Inspection<'_> {
@@ -106,7 +106,7 @@ impl Inspection<'_> {
         let credentials = &profile.credentials;
 
         let mut fields = self.target_fields();
-        fields.push(self.field("protected", profile.protected, Destination::None));
+        fields.push(self.field("protected", profile.protected, FieldDestination::None));
         fields.extend(self.chart_fields());
 
         let storage_class = profile.storage.class.as_deref().unwrap_or("(the cluster's default)");
@@ -122,17 +122,17 @@ impl Inspection<'_> {
             self.secret(SecretKind::Password, credentials.password.as_ref()),
             self.secret(SecretKind::ErlangCookie, credentials.erlang_cookie.as_ref()),
             self.field("timeouts.install", install_timeout, helm("--timeout")),
-            self.field("timeouts.boot", boot_timeout, Destination::None),
+            self.field("timeouts.boot", boot_timeout, FieldDestination::None),
         ]);
 
         if !profile.users.is_empty() {
             let names: Vec<&str> = profile.users.iter().map(|user| user.name.as_str()).collect();
-            fields.push(self.field("users", names, Destination::Broker));
+            fields.push(self.field("users", names, FieldDestination::Broker));
         }
         fields.extend(self.exposure());
 
         let definitions = profile.definitions.as_ref().map(|file| file.display().to_string());
-        fields.push(self.field("definitions", definitions, Destination::Broker));
+        fields.push(self.field("definitions", definitions, FieldDestination::Broker));
 
         fields.extend(self.values());
         fields.extend(self.added_values());
@@ -146,12 +146,12 @@ impl Inspection<'_> {
 
         let mut namespace = self.field("namespace", target.namespace.as_str(), helm("--namespace"));
         if self.overrides.namespace {
-            namespace.from = Origin::Flag { flag: "--namespace" };
+            namespace.from = FieldOrigin::Flag { flag: "--namespace" };
         }
 
         let mut context = self.field("context", target.context.as_deref(), helm("--kube-context"));
         if self.overrides.context {
-            context.from = Origin::Flag { flag: "--context" };
+            context.from = FieldOrigin::Flag { flag: "--context" };
         }
 
         vec![release.derived("file's name"), namespace, context.derived("kubeconfig")]
@@ -163,11 +163,12 @@ impl Inspection<'_> {
         let ChartRef::External(chart) = &profile.chart else { return vec![reference] };
 
         let version_passed_as =
-            if chart.location.is_remote() { helm("--version") } else { Destination::None };
+            if chart.location.is_remote() { helm("--version") } else { FieldDestination::None };
         vec![
             reference,
             self.field("chart.version", chart.version.as_str(), version_passed_as).derived("chart"),
-            self.field("chart.dialect", chart.family.as_str(), Destination::None).derived("chart"),
+            self.field("chart.dialect", chart.family.as_str(), FieldDestination::None)
+                .derived("chart"),
         ]
     }
 
@@ -193,14 +194,19 @@ impl Inspection<'_> {
         };
 
         let path = format!("credentials.{}", kind.key());
-        Field { path, value, from: Origin::Source { source }, passed_as: Destination::Secret }
+        Field {
+            path,
+            value,
+            from: FieldOrigin::Source { source },
+            passed_as: FieldDestination::Secret,
+        }
     }
 
     /// Returns the fields of the Service for external clients, if the profile requests one. Unset
     /// fields are left out.
     fn exposure(&self) -> Vec<Field> {
         let Some(exposure) = &self.release.profile.expose else {
-            return vec![self.field("expose", Value::Null, Destination::None)];
+            return vec![self.field("expose", Value::Null, FieldDestination::None)];
         };
 
         let ports: Vec<&str> = exposure.ports.iter().map(|port| port.name()).collect();
@@ -220,7 +226,7 @@ impl Inspection<'_> {
 
         fields
             .into_iter()
-            .map(|(path, value)| self.field(path, value, Destination::Service))
+            .map(|(path, value)| self.field(path, value, FieldDestination::Service))
             .collect()
     }
 
@@ -239,7 +245,7 @@ impl Inspection<'_> {
                 path: in_profile.join("."),
                 value,
                 from: self.origin(&in_profile),
-                passed_as: Destination::Value { path: in_chart.join(".") },
+                passed_as: FieldDestination::Value { path: in_chart.join(".") },
             });
         }
         fields
@@ -251,7 +257,7 @@ impl Inspection<'_> {
         let values = profile.chart_values();
         let derived = |path: &[&str], of| {
             let value = path.iter().fold(&values, |value, key| &value[*key]).clone();
-            Field::of_chart(&path.join("."), value, Origin::Derived { of })
+            Field::of_chart(&path.join("."), value, FieldOrigin::Derived { of })
         };
 
         let ChartRef::External(chart) = &profile.chart else {
@@ -271,7 +277,7 @@ impl Inspection<'_> {
 
         for change in profile.overrides(None) {
             for (path, value) in change.settings() {
-                let from = Origin::Correction { message: change.why };
+                let from = FieldOrigin::Correction { message: change.why };
                 fields.push(Field::of_chart(&path, value, from));
             }
         }
@@ -284,7 +290,7 @@ impl Inspection<'_> {
     }
 
     /// Returns how a field of the profile reaches the chart.
-    fn destination(&self, field: &str) -> Destination {
+    fn destination(&self, field: &str) -> FieldDestination {
         let is_username = field == "credentials.username";
         let path = match &self.release.profile.chart {
             ChartRef::Builtin => (!is_username).then(|| field.to_owned()),
@@ -292,41 +298,41 @@ impl Inspection<'_> {
             ChartRef::Unknown => None,
         };
         match path {
-            Some(path) => Destination::Value { path },
-            None if is_username => Destination::Secret,
-            None => Destination::None,
+            Some(path) => FieldDestination::Value { path },
+            None if is_username => FieldDestination::Secret,
+            None => FieldDestination::None,
         }
     }
 
     /// Creates a field. Its origin is the line in the profile, or the default.
-    fn field(&self, path: &str, value: impl Into<Value>, passed_as: Destination) -> Field {
+    fn field(&self, path: &str, value: impl Into<Value>, passed_as: FieldDestination) -> Field {
         let steps: Vec<&str> = path.split('.').collect();
         Field { path: path.to_owned(), value: value.into(), from: self.origin(&steps), passed_as }
     }
 
-    fn origin(&self, path: &[&str]) -> Origin {
+    fn origin(&self, path: &[&str]) -> FieldOrigin {
         match self.places.locate(path) {
-            Some((None, (line, _))) => Origin::Profile { line },
-            Some((Some(base), (line, _))) => Origin::Base {
+            Some((None, (line, _))) => FieldOrigin::Profile { line },
+            Some((Some(base), (line, _))) => FieldOrigin::Base {
                 file: base.file_name().unwrap_or_default().display().to_string(),
                 line,
             },
-            None => Origin::Default,
+            None => FieldOrigin::Default,
         }
     }
 }
 
 impl Field {
     /// A value of the chart that has no field in the profile.
-    fn of_chart(path: &str, value: Value, from: Origin) -> Self {
-        let passed_as = Destination::Value { path: path.to_owned() };
+    fn of_chart(path: &str, value: Value, from: FieldOrigin) -> Self {
+        let passed_as = FieldDestination::Value { path: path.to_owned() };
         Self { path: path.to_owned(), value, from, passed_as }
     }
 
     /// Replaces the origin if the profile does not set the field.
     fn derived(mut self, of: &'static str) -> Self {
-        if matches!(self.from, Origin::Default) {
-            self.from = Origin::Derived { of };
+        if matches!(self.from, FieldOrigin::Default) {
+            self.from = FieldOrigin::Derived { of };
         }
         self
     }

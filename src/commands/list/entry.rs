@@ -65,7 +65,7 @@ pub(super) enum State {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Entry {
+pub(super) struct ListedRelease {
     namespace: String,
     release: String,
     /// The value of the release label, which differs from `release` if Helm did not create the
@@ -86,7 +86,7 @@ pub(super) struct Entry {
     workload: Option<Workload>,
 }
 
-impl Entry {
+impl ListedRelease {
     pub(super) const HEADINGS: [&str; 7] =
         ["namespace", "release", "chart", "version", "ready", "health", "managed"];
 

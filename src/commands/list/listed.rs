@@ -39,13 +39,13 @@ pub(super) fn parse(kind: &str, reply: &CommandOutput) -> Result<Vec<Listed>, Fa
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Listed {
-    pub(super) metadata: Metadata,
+    pub(super) metadata: ListedMetadata,
     pub(super) spec: Spec,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Metadata {
+pub(super) struct ListedMetadata {
     pub(super) namespace: String,
     labels: BTreeMap<String, String>,
     annotations: Annotations,
@@ -75,7 +75,7 @@ impl Spec {
     }
 }
 
-impl Metadata {
+impl ListedMetadata {
     pub(super) fn label(&self, key: &str) -> Option<&str> {
         self.labels.get(key).map(String::as_str)
     }

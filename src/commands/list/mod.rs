@@ -17,7 +17,7 @@ use crate::profile::{self, draft};
 use crate::system::process::{CommandOutput, CommandSpec, Program};
 use crate::text::{Style, mqctl, text};
 use crate::ui::page::{Page, Table};
-use entry::{Entry, LocalProfile, State};
+use entry::{ListedRelease, LocalProfile, State};
 use listed::KINDS;
 
 mod entry;
@@ -104,7 +104,7 @@ fn fetch<'a>(
     for profile in profiles.iter().filter(|profile| profile.allows_context) {
         let was_read = list.failed.is_empty()
             && list.namespaces.as_ref().is_none_or(|names| names.contains(&profile.namespace));
-        let entry = Entry::not_installed(profile);
+        let entry = ListedRelease::not_installed(profile);
         if was_read && !list.entries.iter().any(|listed| listed.is_same_release(&entry)) {
             list.entries.push(entry);
         }
@@ -162,7 +162,7 @@ struct ReleaseList<'a> {
     namespaces: Option<Vec<String>>,
     /// The user lacks the permission to read all namespaces.
     is_restricted: bool,
-    entries: Vec<Entry>,
+    entries: Vec<ListedRelease>,
     failed: Vec<FailedRead>,
 }
 
@@ -181,13 +181,15 @@ impl ReleaseList<'_> {
     ) -> Result<(), FailedRead> {
         let (of_workloads, of_remainders) = replies.split_at(replies.len() - KINDS.len());
         for workload in Workloads::parse(of_workloads)? {
-            self.entries.push(Entry::from_workload(workload, profiles));
+            self.entries.push(ListedRelease::from_workload(workload, profiles));
         }
 
         let states = [State::NoStatefulSet, State::VolumesOnly];
         for ((kind, state), reply) in KINDS.into_iter().zip(states).zip(of_remainders) {
             for object in &listed::parse(kind, reply)? {
-                let Some(entry) = Entry::from_remainder(object, state, profiles) else { continue };
+                let Some(entry) = ListedRelease::from_remainder(object, state, profiles) else {
+                    continue;
+                };
                 if !self.entries.iter().any(|listed| listed.is_same_release(&entry)) {
                     self.entries.push(entry);
                 }
@@ -220,8 +222,8 @@ impl ReleaseList<'_> {
         }
 
         if !self.entries.is_empty() {
-            let mut rows = vec![Entry::HEADINGS.map(str::to_owned)];
-            rows.extend(self.entries.iter().map(Entry::to_row));
+            let mut rows = vec![ListedRelease::HEADINGS.map(str::to_owned)];
+            rows.extend(self.entries.iter().map(ListedRelease::to_row));
             page.table(Table::new(rows));
 
             page.blank();

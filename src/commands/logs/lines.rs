@@ -75,14 +75,14 @@ impl Cursor {
 /// The severity of a line. Debug and notice count as `Info`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Severity {
+pub enum LogLevel {
     #[default]
     Info,
     Warning,
     Error,
 }
 
-impl From<Level> for Severity {
+impl From<Level> for LogLevel {
     fn from(level: Level) -> Self {
         match level {
             Level::Warning => Self::Warning,
@@ -94,7 +94,7 @@ impl From<Level> for Severity {
 /// Which lines are shown, and how.
 pub struct LogFilter {
     /// Lines below this severity are left out. With a level, boot phases are not marked.
-    pub level: Option<Severity>,
+    pub level: Option<LogLevel>,
     pub json: bool,
     /// The secrets to mask: those of the profile, and those in the cluster.
     pub secrets: Vec<SecretStore>,
@@ -106,7 +106,7 @@ pub struct PodLog {
     phase: Option<BootPhase>,
     /// The severity of the last line that has one. In a message of several lines, only the first
     /// line has it.
-    severity: Severity,
+    severity: LogLevel,
     /// A line that ends within a list of character codes. It is shown when the list is complete.
     unfinished: Option<Line>,
 }
@@ -170,7 +170,7 @@ impl LogFilter {
         .to_string()
     }
 
-    fn format_line(&self, pod: &str, line: &Line, severity: Severity) -> String {
+    fn format_line(&self, pod: &str, line: &Line, severity: LogLevel) -> String {
         let mut text = character_codes::as_text(&line.text).into_owned();
         for secrets in &self.secrets {
             text = secrets.redact(&text);
@@ -192,12 +192,12 @@ impl LogFilter {
 }
 
 /// Returns the severity of a line that names a level, as RabbitMQ's lines do after the time.
-fn severity_of(text: &str) -> Option<Severity> {
+fn severity_of(text: &str) -> Option<LogLevel> {
     let (_, rest) = text.split_once(" [")?;
     match rest.split_once(']')?.0 {
-        "debug" | "info" | "notice" => Some(Severity::Info),
-        "warning" => Some(Severity::Warning),
-        "error" | "critical" | "alert" | "emergency" => Some(Severity::Error),
+        "debug" | "info" | "notice" => Some(LogLevel::Info),
+        "warning" => Some(LogLevel::Warning),
+        "error" | "critical" | "alert" | "emergency" => Some(LogLevel::Error),
         _ => None,
     }
 }
@@ -256,7 +256,7 @@ mod tests {
             "  more of c",
             "t [notice] <0.1.0> d",
         ];
-        let filter = LogFilter { level: Some(Severity::Error), json: false, secrets: Vec::new() };
+        let filter = LogFilter { level: Some(LogLevel::Error), json: false, secrets: Vec::new() };
         let mut log = PodLog::default();
         let shown: Vec<String> =
             lines.iter().flat_map(|text| log.next("q-0", &line("1", text), &filter)).collect();

@@ -21,7 +21,7 @@ use crate::system::process::Program;
 use crate::text::mqctl;
 use crate::ui::output;
 use follow::LogReader;
-use lines::{LogFilter, PodLog, Severity};
+use lines::{LogFilter, LogLevel, PodLog};
 
 mod follow;
 pub mod lines;
@@ -82,7 +82,7 @@ pub(crate) fn run(args: &LogsArgs, context: &Context) -> Result<ExitCode> {
 
     let mut secrets = vec![credentials::local_to_compare(context, &release.profile)?.secrets];
     secrets.extend(secret_in_cluster(&context.tools, &release.target, &release.names.secret)?);
-    let filter = LogFilter { level: args.level.map(Severity::from), json: context.json(), secrets };
+    let filter = LogFilter { level: args.level.map(LogLevel::from), json: context.json(), secrets };
 
     let queries = pods.into_iter().map(|pod| LogQuery {
         target: &release.target,

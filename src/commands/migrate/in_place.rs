@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::OldRelease;
+use super::SourceRelease;
 use super::new_release::new_values;
 use super::translate::Translation;
 use crate::context::Context;
@@ -17,7 +17,7 @@ use crate::ui::page::Page;
 /// Prints the steps. `new` is the drafted profile, and `chart` is `builtin` or `operator`.
 pub(super) fn show(
     context: &Context,
-    old: &OldRelease<'_>,
+    old: &SourceRelease<'_>,
     new: &Profile,
     chart: &str,
     layouts: &[LayoutComparison],

@@ -15,7 +15,7 @@ use crate::kube::objects;
 use crate::live::state::ClusterState;
 use crate::live::{Live, discovery};
 use crate::operations::definitions::{backup, export_first};
-use crate::operations::deploy::release_change::{Operation, OptIns};
+use crate::operations::deploy::release_change::{DeployCommand, OptIns};
 use crate::operations::deploy::{prepare, prerequisites};
 use crate::operations::expose::open_users;
 use crate::operations::lifecycle::{self, delete, stop};
@@ -28,7 +28,7 @@ use crate::profile::{Profile, Release, listeners};
 use crate::system::yaml;
 use crate::text::{Text, mqctl, text};
 use new_release::NewRelease;
-use old_release::OldRelease;
+use old_release::SourceRelease;
 
 mod in_place;
 mod new_release;
@@ -110,9 +110,9 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
         return Err(no_plain_listener(&release.profile.name).into());
     }
 
-    let live = OldRelease::observe(context, &release)?;
+    let live = SourceRelease::observe(context, &release)?;
     let release = live.release().clone();
-    let old = OldRelease::read(context, &release, live.into_state())?;
+    let old = SourceRelease::read(context, &release, live.into_state())?;
     let new = NewRelease::find(args, context, &old)?;
     let layouts = chart_change::compare_layouts(&release.profile, &new.release.profile);
 
@@ -154,7 +154,7 @@ fn no_plain_listener(old: &str) -> Failure {
 fn side_by_side(
     args: &MigrateArgs,
     context: &Context,
-    mut old: OldRelease<'_>,
+    mut old: SourceRelease<'_>,
     new: &NewRelease,
     layouts: &[LayoutComparison],
 ) -> Result<ExitCode> {
@@ -165,7 +165,7 @@ fn side_by_side(
     let about_users: Vec<Text> = if let Some(live) = &old.live {
         without_profile::check_users(context, &old, live, profile)?.iter().map(Text::from).collect()
     } else {
-        // `OldRelease::import_purpose` decides about `guest`.
+        // `SourceRelease::import_purpose` decides about `guest`.
         Vec::from_iter(open_users::refuse(context, old.release, &old.state, &["guest"])?)
     };
     let local = new.credentials(context, &mut old)?;
@@ -173,7 +173,7 @@ fn side_by_side(
         context,
         &new.release,
         local,
-        Some(Operation::Install),
+        Some(DeployCommand::Install),
         OptIns::default(),
     )?;
 

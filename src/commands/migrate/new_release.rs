@@ -9,7 +9,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::translate::{Translation, translate};
-use super::{MigrateArgs, OldRelease, queues, without_profile};
+use super::{MigrateArgs, SourceRelease, queues, without_profile};
 use crate::chart::ChartRequest;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
 use crate::context::Context;
@@ -46,7 +46,7 @@ impl NewRelease {
     pub(super) fn find(
         args: &MigrateArgs,
         context: &Context,
-        old: &OldRelease<'_>,
+        old: &SourceRelease<'_>,
     ) -> Result<Self> {
         let name = new_name(args, old)?;
         let old_profile = &old.release.profile;
@@ -111,7 +111,7 @@ impl NewRelease {
     pub(super) fn credentials(
         &self,
         context: &Context,
-        old: &mut OldRelease<'_>,
+        old: &mut SourceRelease<'_>,
     ) -> Result<ResolvedCredentials> {
         let profile = &self.release.profile;
         let mut local = credentials::local(context, profile)?;
@@ -145,7 +145,7 @@ impl NewRelease {
 
 /// Returns the name from `--as`, from the migration in progress, or derived from the old profile's
 /// name.
-fn new_name(args: &MigrateArgs, old: &OldRelease<'_>) -> Result<String> {
+fn new_name(args: &MigrateArgs, old: &SourceRelease<'_>) -> Result<String> {
     let old_name = &old.release.profile.name;
     let current = old.state.migration().map(|mark| &mark.to);
     if let (Some(new), Some(current)) = (&args.new, current)
@@ -179,7 +179,7 @@ fn new_name(args: &MigrateArgs, old: &OldRelease<'_>) -> Result<String> {
 fn draft_profile(
     args: &MigrateArgs,
     context: &Context,
-    old: &OldRelease<'_>,
+    old: &SourceRelease<'_>,
     name: &str,
     translation: &Translation,
 ) -> Result<ProfileDraft> {
@@ -216,7 +216,7 @@ fn draft_profile(
 }
 
 /// Returns the values with which the chart of `new` serves the clients of the old release.
-pub(super) fn new_values(old: &OldRelease<'_>, new: &Profile, to_quorum: bool) -> Translation {
+pub(super) fn new_values(old: &SourceRelease<'_>, new: &Profile, to_quorum: bool) -> Translation {
     let profile = old.settings();
     let active = &old.inventory.plugins;
     let mut translation = translate(profile, new);
@@ -361,7 +361,7 @@ fn require_own_pods(old: &Profile, new: &Profile) -> Result<()> {
 
 /// Refuses selectors of the old release that also match the new pods. Clients, shovels and mqctl
 /// would then reach either cluster.
-fn require_own_selectors(old: &OldRelease<'_>, new: &Profile) -> Result<(), Failure> {
+fn require_own_selectors(old: &SourceRelease<'_>, new: &Profile) -> Result<(), Failure> {
     let Release { profile, target, .. } = old.release;
     let Some(set) = old.live.as_ref().and(old.state.stateful_set_spec()) else { return Ok(()) };
     let labels = new.pod_labels();

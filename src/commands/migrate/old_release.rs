@@ -24,7 +24,7 @@ use crate::system::secret::SecretKind;
 const PERMISSIONS: [Permission; 2] =
     [("create", "", "pods/exec"), ("patch", "apps", "statefulsets")];
 
-pub(super) struct OldRelease<'a> {
+pub(super) struct SourceRelease<'a> {
     pub(super) release: &'a Release,
     pub(super) state: ClusterState,
     pub(super) credentials: ResolvedCredentials,
@@ -34,7 +34,7 @@ pub(super) struct OldRelease<'a> {
     pub(super) live: Option<LiveSettings>,
 }
 
-impl<'a> OldRelease<'a> {
+impl<'a> SourceRelease<'a> {
     pub(super) fn observe(context: &Context, release: &Release) -> Result<Live> {
         let live = lease::observe_when_free(context, &StateQuery::new(release, &PERMISSIONS))?;
         require_permissions(&live, &release.target)?;

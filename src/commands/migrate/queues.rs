@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde_json::{Map, Value};
 
-use super::{MigrateArgs, OldRelease};
+use super::{MigrateArgs, SourceRelease};
 use crate::chart::families::table::BUILTIN_SHORTCUTS;
 use crate::chart::{self, ChartRef};
 use crate::context::Context;
@@ -23,7 +23,7 @@ const CONVERTS: Series = Series(3, 12);
 const NO_MIRRORS: Series = Series(4, 0);
 
 /// Returns whether this command, or the migration that it resumes, has `--queues quorum`.
-pub(super) fn wants_quorum(args: &MigrateArgs, old: &OldRelease<'_>) -> bool {
+pub(super) fn wants_quorum(args: &MigrateArgs, old: &SourceRelease<'_>) -> bool {
     args.queues.is_some() || old.state.migration().is_some_and(|mark| mark.to_quorum)
 }
 
@@ -31,7 +31,11 @@ pub(super) fn wants_quorum(args: &MigrateArgs, old: &OldRelease<'_>) -> bool {
 ///
 /// # Errors
 /// The old release has mirrored queues, and the new version does not support them.
-pub(super) fn keep(context: &Context, old: &OldRelease<'_>, new: &Profile) -> Result<QueueChange> {
+pub(super) fn keep(
+    context: &Context,
+    old: &SourceRelease<'_>,
+    new: &Profile,
+) -> Result<QueueChange> {
     if is_before(NO_MIRRORS, old, new) {
         let types = QueueTypes::AsExported;
         return Ok(QueueChange { types, converted: 0, warnings: Vec::new() });
@@ -67,7 +71,7 @@ pub(super) fn keep(context: &Context, old: &OldRelease<'_>, new: &Profile) -> Re
 /// The new version is too old, or the new release has some of the queues as classic queues.
 pub(super) fn convert(
     context: &Context,
-    old: &OldRelease<'_>,
+    old: &SourceRelease<'_>,
     new: &Profile,
     existing: Option<&ClusterInventory>,
 ) -> Result<QueueChange> {
@@ -147,7 +151,7 @@ fn mentions(values: &Map<String, Value>, text: &str) -> bool {
 
 /// Returns whether the new brokers are older than `series`. A tag without a version counts as the
 /// old version.
-fn is_before(series: Series, old: &OldRelease<'_>, new: &Profile) -> bool {
+fn is_before(series: Series, old: &SourceRelease<'_>, new: &Profile) -> bool {
     Series::parse(&new.image.tag)
         .or(Series::parse(&old.inventory.version))
         .is_some_and(|version| version < series)

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use serde_json::{Map, Value, json};
 
-use super::OldRelease;
+use super::SourceRelease;
 use crate::chart;
 use crate::context::Context;
 use crate::error::code::ErrorCode;
@@ -54,7 +54,7 @@ pub(super) struct LiveSettings {
 impl LiveSettings {
     pub(super) fn fetch(
         context: &Context,
-        old: &OldRelease<'_>,
+        old: &SourceRelease<'_>,
         live: &Discovered,
     ) -> Result<Self> {
         let Release { profile, target, names } = old.release;
@@ -146,7 +146,7 @@ pub(super) fn fetch_secrets(
 /// The first user of the new release would replace the password of an old user.
 pub(super) fn check_users(
     context: &Context,
-    old: &OldRelease<'_>,
+    old: &SourceRelease<'_>,
     live: &LiveSettings,
     new: &Profile,
 ) -> Result<Vec<String>> {
@@ -195,7 +195,7 @@ pub(super) fn require_stateful_set(old: &Profile) -> Result<(), Failure> {
         .hint(export.comment("saves its users and queues for a new release")))
 }
 
-fn require_service(old: &OldRelease<'_>) -> Result<(), Failure> {
+fn require_service(old: &SourceRelease<'_>) -> Result<(), Failure> {
     if !old.state.services.is_empty() {
         return Ok(());
     }
@@ -234,7 +234,7 @@ fn pod_values(state: &ClusterState, container: &str) -> Map<String, Value> {
 }
 
 /// The values that the translation of a profile does not know for an unknown chart.
-pub(super) fn add_values(values: &mut Map<String, Value>, old: &OldRelease<'_>) {
+pub(super) fn add_values(values: &mut Map<String, Value>, old: &SourceRelease<'_>) {
     let Some((live, set)) = old.live.as_ref().zip(old.state.stateful_set.as_ref()) else { return };
 
     if let Some(secrets) = set.manifest.pointer("/spec/template/spec/imagePullSecrets") {

@@ -6,7 +6,7 @@ use clap::Args;
 use crate::context::Context;
 use crate::context::globals::profile_as_file;
 use crate::operations::deploy::prepare::{self, PreparedPlan};
-use crate::operations::deploy::release_change::{Operation, OptIns};
+use crate::operations::deploy::release_change::{DeployCommand, OptIns};
 use crate::operations::deploy::to_version;
 
 // A doc comment would replace the help of the commands that flatten these arguments.
@@ -55,7 +55,7 @@ impl UpgradeOptions {
     /// `mqctl plan` passes no `operation`.
     pub(crate) fn prepare(
         &self,
-        operation: Option<Operation>,
+        operation: Option<DeployCommand>,
         context: &Context,
     ) -> Result<PreparedPlan> {
         let name = self.name.as_deref();

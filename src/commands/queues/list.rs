@@ -35,7 +35,7 @@ const CURVE_LENGTH: usize = 12;
 Examples:
   mqctl queues list prodmq             show the queues that are in use
   mqctl queues list prodmq --watch     add a curve of each queue's messages")]
-pub struct ListArgs {
+pub struct QueuesListArgs {
     /// Name of a profile, or of a release in the cluster
     #[arg(value_name = "NAME")]
     pub name: Option<String>,
@@ -94,7 +94,7 @@ impl<'a> QueueSummary<'a> {
 /// The last numbers of messages of each queue.
 type History = BTreeMap<QueueName, VecDeque<u64>>;
 
-pub(super) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
+pub(super) fn run(args: &QueuesListArgs, context: &Context) -> Result<ExitCode> {
     let queues = if args.all { QueueSelection::All } else { QueueSelection::Active };
     let query = TrafficQuery { window: args.sampling.sample, queues, parts: &[] };
     let history = RefCell::new(History::new());
@@ -138,7 +138,7 @@ fn extended(earlier: &mut History, queues: &[&QueueTraffic]) -> History {
 }
 
 fn page(
-    args: &ListArgs,
+    args: &QueuesListArgs,
     release: &Release,
     applications: &Applications,
     queues: &[QueueSummary<'_>],

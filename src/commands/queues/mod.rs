@@ -29,8 +29,8 @@ pub struct QueuesArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum QueuesCommand {
-    List(list::ListArgs),
-    Show(show::ShowArgs),
+    List(list::QueuesListArgs),
+    Show(show::QueuesShowArgs),
     Peek(peek::PeekArgs),
     Move(move_messages::MoveArgs),
     Purge(purge::PurgeArgs),

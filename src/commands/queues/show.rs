@@ -35,7 +35,7 @@ use crate::ui::page::{Page, Table};
 Examples:
   mqctl queues show prodmq orders                  find out why it grows
   mqctl queues show prodmq orders --sample 10s     measure slow traffic")]
-pub struct ShowArgs {
+pub struct QueuesShowArgs {
     #[command(flatten)]
     pub queue: QueueArgs,
     #[command(flatten)]
@@ -64,7 +64,7 @@ struct QueueReport<'a> {
     sampling: &'a SamplingArgs,
 }
 
-pub(super) fn run(args: &ShowArgs, context: &Context) -> Result<ExitCode> {
+pub(super) fn run(args: &QueuesShowArgs, context: &Context) -> Result<ExitCode> {
     let query = TrafficQuery {
         window: args.sampling.sample,
         queues: QueueSelection::Named(&args.queue.queue),

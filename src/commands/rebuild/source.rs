@@ -15,7 +15,7 @@ use crate::profile::Release;
 use crate::text::mqctl;
 
 /// The definitions to import.
-pub(super) struct Source {
+pub(super) struct DefinitionsSource {
     pub(super) import: Option<Import>,
     /// Says what the new cluster lacks, unless the definitions are exported right now.
     pub(super) warning: Option<String>,
@@ -34,7 +34,7 @@ pub(super) struct SourceInput<'a> {
 impl SourceInput<'_> {
     /// Prefers the flags, then a new export, then the backup of the interrupted rebuild, then the
     /// last backup.
-    pub(super) fn select(&self, args: &RebuildArgs) -> Result<Source> {
+    pub(super) fn select(&self, args: &RebuildArgs) -> Result<DefinitionsSource> {
         if args.no_import {
             return Ok(no_import());
         }
@@ -54,7 +54,7 @@ impl SourceInput<'_> {
         }
     }
 
-    fn read_export(&self, exporter: &Exporter) -> Result<Source> {
+    fn read_export(&self, exporter: &Exporter) -> Result<DefinitionsSource> {
         let profile = &self.release.profile;
         let mut checked = DefinitionsFile::new(self.folder.new_file(), profile)
             .examine_text(exporter.json(), profile)?;
@@ -69,10 +69,10 @@ impl SourceInput<'_> {
             Failure { unchanged: true, ..failure }
                 .hint(export.comment("correct it, then add --file fixed.json"))
         })?;
-        Ok(Source { import: Some(import), warning: None, overridden })
+        Ok(DefinitionsSource { import: Some(import), warning: None, overridden })
     }
 
-    fn read_file(&self, file: &Path) -> Result<Source> {
+    fn read_file(&self, file: &Path) -> Result<DefinitionsSource> {
         let profile = &self.release.profile;
         let checked = DefinitionsFile::new(file.to_owned(), profile).examine(profile)?;
         let overridden = self.overridden(&checked.content);
@@ -82,7 +82,11 @@ impl SourceInput<'_> {
             None => file.display().to_string(),
         };
         let warning = format!("the new cluster lacks everything that was declared after {origin}");
-        Ok(Source { import: Some(checked.import()?), warning: Some(warning), overridden })
+        Ok(DefinitionsSource {
+            import: Some(checked.import()?),
+            warning: Some(warning),
+            overridden,
+        })
     }
 
     /// If the profile's file cannot be read, the plan of the installation reports that.
@@ -138,8 +142,8 @@ impl SourceInput<'_> {
     }
 }
 
-fn no_import() -> Source {
+fn no_import() -> DefinitionsSource {
     let warning = "no backup is imported: the new cluster has only the users and queues that the \
                    profile declares";
-    Source { import: None, warning: Some(warning.to_owned()), overridden: None }
+    DefinitionsSource { import: None, warning: Some(warning.to_owned()), overridden: None }
 }

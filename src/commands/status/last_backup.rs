@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::live::state::backup::BackupNote;
-use crate::operations::definitions::backup_folder::{Backup, BackupFolder};
+use crate::operations::definitions::backup_folder::{BackupFolder, SavedDefinitions};
 use crate::system::units::count;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output::format_age;
@@ -17,7 +17,7 @@ pub(crate) enum LastBackup {
         age_seconds: u64,
     },
     /// Those on this computer.
-    Definitions(anyhow::Result<Option<Backup>>),
+    Definitions(anyhow::Result<Option<SavedDefinitions>>),
 }
 
 impl LastBackup {

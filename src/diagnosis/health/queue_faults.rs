@@ -11,7 +11,7 @@ use crate::text::printable::one_line;
 
 /// Why a classic queue, or a member of another queue, does not run on its broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub enum FaultCause {
     /// The broker runs, but the process has crashed too often or failed to recover.
     ProcessStopped,
     VhostStopped,
@@ -23,7 +23,7 @@ pub enum Cause {
     BrokerLost,
 }
 
-impl Cause {
+impl FaultCause {
     fn describe(self, pods: &str) -> String {
         match self {
             Self::ProcessStopped => format!("crashed or failed to recover on {pods}"),
@@ -40,7 +40,7 @@ impl Cause {
 pub struct QueueFault<'a> {
     pub queue: &'a Queue,
     /// The brokers whose member does not run.
-    pub absent: Vec<(&'a str, Cause)>,
+    pub absent: Vec<(&'a str, FaultCause)>,
     /// The running brokers on which the queue needs a member to reach its size.
     pub vacant: Vec<&'a str>,
 }
@@ -55,7 +55,7 @@ impl QueueFault<'_> {
         !self.runs() || !self.absent.is_empty()
     }
 
-    pub fn has(&self, cause: Cause) -> bool {
+    pub fn has(&self, cause: FaultCause) -> bool {
         self.absent.iter().any(|(_, known)| *known == cause)
     }
 
@@ -74,7 +74,7 @@ impl QueueFault<'_> {
         }
         self.runs()
             && self.absent.iter().any(|(broker, cause)| {
-                *cause != Cause::BrokerDown && !has_just_started(&pod_of(broker))
+                *cause != FaultCause::BrokerDown && !has_just_started(&pod_of(broker))
             })
     }
 
@@ -83,7 +83,7 @@ impl QueueFault<'_> {
         let gone = self
             .absent
             .iter()
-            .filter(|(_, cause)| matches!(cause, Cause::BrokerDown | Cause::BrokerLost))
+            .filter(|(_, cause)| matches!(cause, FaultCause::BrokerDown | FaultCause::BrokerLost))
             .count();
         self.queue.is_majority(self.queue.voters().saturating_sub(gone))
     }
@@ -105,7 +105,7 @@ impl Display for QueueFault<'_> {
             });
         }
 
-        let mut pods: BTreeMap<Cause, Vec<String>> = BTreeMap::new();
+        let mut pods: BTreeMap<FaultCause, Vec<String>> = BTreeMap::new();
         for (broker, cause) in &self.absent {
             pods.entry(*cause).or_default().push(pod_of(broker));
         }
@@ -138,13 +138,13 @@ fn examine<'a>(
     queue: &'a Queue,
     position: usize,
 ) -> QueueFault<'a> {
-    let absent: Vec<(&str, Cause)> = queue
+    let absent: Vec<(&str, FaultCause)> = queue
         .members
         .iter()
         .filter(|broker| !queue.online.contains(broker) && !queue.joining.contains(broker))
         .map(|broker| (broker.as_str(), cause(cluster, pods, queue, broker)))
         .collect();
-    let lost = absent.iter().filter(|(_, cause)| *cause == Cause::BrokerLost).count();
+    let lost = absent.iter().filter(|(_, cause)| *cause == FaultCause::BrokerLost).count();
     let needed = queue.size.saturating_sub(queue.members.len() - lost);
 
     let mut vacant: Vec<&str> = cluster
@@ -160,10 +160,10 @@ fn examine<'a>(
     QueueFault { queue, absent, vacant }
 }
 
-fn cause(cluster: &ClusterQueues, pods: &[String], queue: &Queue, broker: &String) -> Cause {
+fn cause(cluster: &ClusterQueues, pods: &[String], queue: &Queue, broker: &String) -> FaultCause {
     if !cluster.running.contains(broker) {
         let is_expected = cluster.brokers.contains(broker) && pods.contains(&pod_of(broker));
-        return if is_expected { Cause::BrokerDown } else { Cause::BrokerLost };
+        return if is_expected { FaultCause::BrokerDown } else { FaultCause::BrokerLost };
     }
 
     let lacks_vhost = cluster
@@ -171,9 +171,9 @@ fn cause(cluster: &ClusterQueues, pods: &[String], queue: &Queue, broker: &Strin
         .iter()
         .any(|stopped| stopped.vhost == queue.vhost && stopped.broker == *broker);
     match queue.kind {
-        QueueType::Classic if lacks_vhost => Cause::VhostStopped,
-        QueueType::Quorum if cluster.raft_stopped.contains(broker) => Cause::RaftStopped,
-        _ => Cause::ProcessStopped,
+        QueueType::Classic if lacks_vhost => FaultCause::VhostStopped,
+        QueueType::Quorum if cluster.raft_stopped.contains(broker) => FaultCause::RaftStopped,
+        _ => FaultCause::ProcessStopped,
     }
 }
 

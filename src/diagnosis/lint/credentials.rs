@@ -1,6 +1,6 @@
 //! Finds the Secrets from which the broker takes the Erlang cookie and the password.
 
-use super::manifests::Workload;
+use super::manifests::LintedWorkload;
 use crate::kube::objects::container::Container;
 use crate::kube::objects::secret_use::SecretUse;
 use crate::system::secret::{self, SecretKind};
@@ -12,7 +12,7 @@ pub(super) struct SecretReference<'a> {
     pub(super) kind: SecretKind,
 }
 
-impl<'a> Workload<'a> {
+impl<'a> LintedWorkload<'a> {
     /// The Secrets that the broker's container and the init containers use: by a variable, by a
     /// file that a variable names, or as a whole. Sidecars are left out, because their passwords
     /// may be for something else.
@@ -43,7 +43,7 @@ impl<'a> Workload<'a> {
 
         let mut references = Vec::new();
         for (folder, file) in paths {
-            let Some(kind) = self.kind_of(file) else { continue };
+            let Some(kind) = kind_of(file) else { continue };
             for mount in container.volume_mounts.iter().filter(|mount| mount.path() == folder) {
                 for used in self.pod.secret_files(mount) {
                     references.push(SecretReference { secret: used.secret, kind });
@@ -57,20 +57,20 @@ impl<'a> Workload<'a> {
     /// not render are unknown. Only mqctl's own Secret certainly has both credentials.
     fn credentials_in(&self, used: SecretUse<'a>) -> Vec<SecretReference<'a>> {
         let kinds = match used.key {
-            Some(key) => Vec::from_iter(self.kind_of(key)),
+            Some(key) => Vec::from_iter(kind_of(key)),
             None if self.manifests.secret == Some(used.secret) => SecretKind::BOTH.to_vec(),
             None => {
                 let secret = self.object("Secret", used.secret);
                 let parts = [secret["data"].as_object(), secret["stringData"].as_object()];
                 let entries = parts.into_iter().flatten().flatten();
-                entries.filter_map(|(key, _)| self.kind_of(key)).collect()
+                entries.filter_map(|(key, _)| kind_of(key)).collect()
             }
         };
         kinds.into_iter().map(|kind| SecretReference { secret: used.secret, kind }).collect()
     }
+}
 
-    /// Which credential the charts store under this key.
-    fn kind_of(&self, key: &str) -> Option<SecretKind> {
-        secret::KEYS.into_iter().find(|(known, _)| *known == key).map(|(_, kind)| kind)
-    }
+/// Which credential the charts store under this key.
+fn kind_of(key: &str) -> Option<SecretKind> {
+    secret::KEYS.into_iter().find(|(known, _)| *known == key).map(|(_, kind)| kind)
 }

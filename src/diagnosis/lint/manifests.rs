@@ -27,7 +27,7 @@ pub struct Manifests<'a> {
 }
 
 /// The input of a lint rule: the objects, with their StatefulSet parsed.
-pub(super) struct Workload<'a> {
+pub(super) struct LintedWorkload<'a> {
     pub(super) manifests: Manifests<'a>,
     pub(super) target: &'a Target,
     pub(super) spec: &'a StatefulSetSpec,
@@ -35,7 +35,7 @@ pub(super) struct Workload<'a> {
     pub(super) broker: &'a Container,
 }
 
-impl<'a> Workload<'a> {
+impl<'a> LintedWorkload<'a> {
     pub(super) fn objects(&self, kind: &'static str) -> impl Iterator<Item = &'a Value> + use<'a> {
         self.manifests.objects.iter().filter(move |object| object["kind"] == kind)
     }

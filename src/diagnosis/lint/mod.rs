@@ -11,7 +11,7 @@ use crate::live::state::ClusterState;
 use crate::profile::{Release, Warning};
 use crate::text::{Span, Style, Text, mqctl, text};
 use crate::ui::page::Page;
-use manifests::Workload;
+use manifests::LintedWorkload;
 
 pub use manifests::Manifests;
 pub(crate) use probe::needs_booted_broker;
@@ -69,7 +69,7 @@ pub fn forecast(manifests: &Manifests<'_>, target: &Target) -> Vec<LintWarning> 
         return Vec::new();
     };
 
-    let workload = Workload { manifests: *manifests, target, spec: &spec, pod, broker };
+    let workload = LintedWorkload { manifests: *manifests, target, spec: &spec, pod, broker };
     rules::RULES.iter().filter_map(|rule| rule(&workload)).collect()
 }
 

@@ -6,7 +6,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{Snapshot, duration};
 use crate::error::code::ErrorCode;
 use crate::live::state::backup::{BackupJob, BackupNote, create_command};
-use crate::live::state::lineage::{Cause, CurrentData, DataLoss};
+use crate::live::state::lineage::{CurrentData, DataLoss, LossCause};
 use crate::system::units::count;
 use crate::text::{FixStep, with_remark};
 
@@ -75,7 +75,7 @@ pub(super) fn offer_restore(snapshot: &Snapshot, findings: &mut Vec<(Layer, Find
         // After a partial loss, a restore may well cost more than it brings back.
         let title = format!("a backup has data that was lost when {}", loss.cause);
         let finding = Finding::information(ErrorCode::DataLost, title)
-            .warning_if(loss.cause == Cause::AllVolumes);
+            .warning_if(loss.cause == LossCause::AllVolumes);
         findings.push((Layer::Broker, with_restore(finding, snapshot, &loss.backup)));
     }
 }

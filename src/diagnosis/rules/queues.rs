@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::health::queue_faults::{self, Cause, QueueFault, queues_have};
+use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault, queues_have};
 use crate::diagnosis::snapshot::{Snapshot, USUAL_START};
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::pod_of;
@@ -96,7 +96,7 @@ fn stopped_classic_queues(snapshot: &Snapshot, faults: &[&QueueFault<'_>]) -> Op
 /// Other rules report a broker that is down. Members that may still start by themselves are
 /// information only.
 fn missing_members(snapshot: &Snapshot, mut faults: Vec<&QueueFault<'_>>) -> Option<Finding> {
-    faults.retain(|fault| fault.is_too_small() || !fault.has(Cause::BrokerDown));
+    faults.retain(|fault| fault.is_too_small() || !fault.has(FaultCause::BrokerDown));
     if faults.is_empty() {
         return None;
     }
@@ -110,7 +110,7 @@ fn missing_members(snapshot: &Snapshot, mut faults: Vec<&QueueFault<'_>>) -> Opt
     let title = queue_faults::describe_missing_copies(&faults);
     let finding = if faults.iter().any(|fault| fault.lacks_copies(has_just_started)) {
         let are_all_too_small =
-            !faults.iter().any(|fault| fault.lacks_member() && !fault.has(Cause::BrokerDown));
+            !faults.iter().any(|fault| fault.lacks_member() && !fault.has(FaultCause::BrokerDown));
         Finding::error(ErrorCode::QqMembers, title).warning_if(are_all_too_small)
     } else {
         Finding::information(ErrorCode::QqMembers, title)
@@ -131,7 +131,7 @@ fn error_unless_changing(snapshot: &Snapshot, code: ErrorCode, title: String) ->
 /// Adds the queues, their causes and the fix.
 fn with_faults(snapshot: &Snapshot, finding: Finding, faults: &[&QueueFault<'_>]) -> Finding {
     let name = &snapshot.profile.name;
-    let fix = if faults.iter().any(|fault| fault.has(Cause::BrokerDown)) {
+    let fix = if faults.iter().any(|fault| fault.has(FaultCause::BrokerDown)) {
         with_remark(mqctl!["status", name], "shows the brokers that must run again")
     } else if faults.iter().any(|fault| fault.can_run()) {
         mqctl!["recover", name].into()

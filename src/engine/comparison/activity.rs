@@ -19,7 +19,7 @@ const SHORT_PAUSE: Duration = Duration::from_secs(2);
 const LONG_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
-pub(super) struct Activity {
+pub(super) struct ClientActivity {
     /// The counters before the plan, by boot. Those of a later boot begin at zero.
     first: BTreeMap<u64, BrokerActivity>,
     /// The latest counters, by boot.
@@ -29,7 +29,7 @@ pub(super) struct Activity {
     has_seen_clients: bool,
 }
 
-impl Activity {
+impl ClientActivity {
     pub(super) fn starting_at(samples: &[BrokerActivity]) -> Self {
         let first = samples.iter().map(|sample| (sample.boot, sample.clone())).collect();
         let mut activity = Self { first, ..Self::default() };

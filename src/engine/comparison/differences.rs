@@ -3,19 +3,19 @@
 
 use std::cmp::Reverse;
 
-use super::activity::Activity;
+use super::activity::ClientActivity;
 use super::loss::{Announced, Loss};
 use super::outcome::{Comparison, Doubt, Missing, VolumeFate};
-use super::snapshot::{Brokers, Snapshot};
+use super::snapshot::{Brokers, DataSnapshot};
 use crate::live::state::VolumeClaim;
 use crate::rabbitmq::contents::{Contents, DurableQueue};
 use crate::rabbitmq::queues::{QueueName, QueueType};
 
 pub(super) struct Differences<'a> {
-    pub(super) before: &'a Snapshot,
-    pub(super) after: &'a Snapshot,
+    pub(super) before: &'a DataSnapshot,
+    pub(super) after: &'a DataSnapshot,
     pub(super) announced: &'a Announced<'a>,
-    pub(super) activity: &'a Activity,
+    pub(super) activity: &'a ClientActivity,
 }
 
 impl Differences<'_> {

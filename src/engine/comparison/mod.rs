@@ -13,10 +13,10 @@ use super::{Impact, Plan};
 use crate::context::Context;
 use crate::system::clock;
 use crate::ui::progress::Progress;
-use activity::Activity;
+use activity::ClientActivity;
 use differences::Differences;
 use loss::Announced;
-use snapshot::{Brokers, Snapshot};
+use snapshot::{Brokers, DataSnapshot};
 
 pub(crate) use loss::Loss;
 pub(super) use outcome::Comparison;
@@ -36,7 +36,7 @@ pub(super) struct NotedData<'a> {
     context: &'a Context,
     plan: &'a Plan,
     announced: Announced<'a>,
-    before: Snapshot,
+    before: DataSnapshot,
 }
 
 impl<'a> NotedData<'a> {
@@ -50,7 +50,7 @@ impl<'a> NotedData<'a> {
             return None;
         }
 
-        let before = Snapshot::take(context, plan, None);
+        let before = DataSnapshot::take(context, plan, None);
         let is_new = before.claims.as_ref().is_ok_and(Vec::is_empty)
             && matches!(before.brokers, Brokers::Down);
         (!is_new).then_some(Self { context, plan, announced, before })
@@ -79,13 +79,16 @@ impl<'a> NotedData<'a> {
     }
 
     /// Records what clients do while the steps run.
-    fn watch(&self, run_steps: impl FnOnce() -> ExecutionReport) -> (ExecutionReport, Activity) {
+    fn watch(
+        &self,
+        run_steps: impl FnOnce() -> ExecutionReport,
+    ) -> (ExecutionReport, ClientActivity) {
         let Some(before) = self.before.contents().filter(|before| !before.queues.is_empty()) else {
-            return (run_steps(), Activity::default());
+            return (run_steps(), ClientActivity::default());
         };
 
         let (context, target) = (self.context, &self.plan.target);
-        let mut activity = Activity::starting_at(&before.activity);
+        let mut activity = ClientActivity::starting_at(&before.activity);
         let report = std::thread::scope(|scope| {
             // Dropping the sender ends the thread, even if a step panics.
             let (_running, ended) = mpsc::channel::<()>();
@@ -98,12 +101,12 @@ impl<'a> NotedData<'a> {
 
     /// Reads the release again until the result is final. Returns `None` if the user presses Ctrl-C
     /// before there is one.
-    fn compare(&self, mut activity: Activity, has_succeeded: bool) -> Option<Comparison> {
+    fn compare(&self, mut activity: ClientActivity, has_succeeded: bool) -> Option<Comparison> {
         let Self { context, plan, announced, before } = self;
         let limit = SETTLING.min(context.timeout_or(plan.timeout));
 
         let read_again = || {
-            let after = Snapshot::take(context, plan, Some(before));
+            let after = DataSnapshot::take(context, plan, Some(before));
             context.stop_if_interrupted()?;
             if let Some(contents) = after.contents() {
                 activity.add(&contents.activity);

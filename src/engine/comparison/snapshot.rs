@@ -13,7 +13,7 @@ use crate::rabbitmq::contents::{self, Contents};
 use crate::system::process::{CommandOutput, CommandSpec};
 
 /// The data of a release at one moment.
-pub(super) struct Snapshot {
+pub(super) struct DataSnapshot {
     /// The claims of the brokers, or why they could not be read.
     pub(super) claims: Result<Vec<VolumeClaim>, String>,
     pub(super) brokers: Brokers,
@@ -31,7 +31,7 @@ pub(super) enum Brokers {
     Unreadable(String),
 }
 
-impl Snapshot {
+impl DataSnapshot {
     /// `earlier` is the snapshot that this one will be compared with.
     pub(super) fn take(context: &Context, plan: &Plan, earlier: Option<&Self>) -> Self {
         let Plan { target, names, .. } = plan;

@@ -24,7 +24,7 @@ pub struct Entry {
     /// What the plan said it would do.
     pub summary: String,
     /// How the profile differs from the one that was applied before.
-    pub changes: Vec<Change>,
+    pub changes: Vec<RecordedChange>,
     /// The command was a recovery that gave up queues or messages on a volume that it kept.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gives_up_data: bool,
@@ -44,7 +44,7 @@ pub enum Outcome {
 
 /// A setting of the profile that has changed. Secrets in it are masked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
+pub struct RecordedChange {
     /// Such as `resources.limits.memory`.
     pub field: String,
     /// The old value, or just the removed items or lines if it is a list or a multiline string.
@@ -68,10 +68,9 @@ impl Entry {
             self.summary += &format!("; only {} of {total} changes are listed", self.changes.len());
         }
 
-        let of_changes = self
-            .changes
-            .iter_mut()
-            .flat_map(|Change { field, old, new }| std::iter::once(field).chain(old).chain(new));
+        let of_changes = self.changes.iter_mut().flat_map(|RecordedChange { field, old, new }| {
+            std::iter::once(field).chain(old).chain(new)
+        });
         for text in of_changes.chain([&mut self.user, &mut self.command, &mut self.summary]) {
             *text = one_line(&redact(text));
         }
@@ -106,7 +105,7 @@ impl Journal {
     }
 
     /// The changes of the profile since the last command that succeeded, the oldest first.
-    pub(crate) fn unfinished_changes(&self) -> impl Iterator<Item = &Change> {
+    pub(crate) fn unfinished_changes(&self) -> impl Iterator<Item = &RecordedChange> {
         let succeeded = |entry: &Entry| entry.outcome == Some(Outcome::Succeeded);
         let start = self.history.iter().rposition(succeeded).map_or(0, |last| last + 1);
         self.history[start..].iter().flat_map(|entry| &entry.changes)

@@ -12,7 +12,7 @@ use crate::context::operation::OperationKind;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::is_dns_name;
 
-pub use history::{Change, Entry, Outcome};
+pub use history::{Entry, Outcome, RecordedChange};
 pub use operation::{Migration, Operation, Rebuild, ReplacedRelease, Restore, RestoreStage, Stop};
 pub use recovery::{RecoveryInProgress, TimedOutStrategy};
 pub use saved_stateful_set::SavedStatefulSet;

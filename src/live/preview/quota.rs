@@ -16,12 +16,12 @@ use crate::ui::output::format_bytes;
 
 /// What a claim counts against a quota.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Volume {
+pub(crate) struct RequestedVolume {
     class: String,
     bytes: u64,
 }
 
-impl Volume {
+impl RequestedVolume {
     pub(crate) fn of(claim: &VolumeClaim) -> Self {
         Self {
             class: claim.spec.storage_class_name.clone(),
@@ -63,7 +63,11 @@ impl<'a> Quotas<'a> {
 
     /// # Errors
     /// A quota does not allow the `added` volumes, even after the `removed` ones are gone.
-    pub(crate) fn require_room(&self, added: &[Volume], removed: &[Volume]) -> Result<(), Failure> {
+    pub(crate) fn require_room(
+        &self,
+        added: &[RequestedVolume],
+        removed: &[RequestedVolume],
+    ) -> Result<(), Failure> {
         let number = |value: &Value| value.as_str().and_then(parse_bytes);
 
         for quota in &self.objects {
@@ -103,12 +107,12 @@ pub(crate) fn require_room_to_replace(
     set_aside: &[VolumeClaim],
 ) -> Result<()> {
     let Some(first) = deleted.iter().chain(set_aside).next() else { return Ok(()) };
-    let mut added = vec![Volume::instead_of(first, release); release.names.claims.len()];
-    let removed: Vec<Volume> = deleted.iter().map(Volume::of).collect();
+    let mut added = vec![RequestedVolume::instead_of(first, release); release.names.claims.len()];
+    let removed: Vec<RequestedVolume> = deleted.iter().map(RequestedVolume::of).collect();
 
     // A volume has two claims while it's being renamed, and any of them may have to be.
     if !set_aside.is_empty() {
-        let all = set_aside.iter().map(Volume::of).chain(added.clone());
+        let all = set_aside.iter().map(RequestedVolume::of).chain(added.clone());
         added.extend(all.max_by_key(|volume| volume.bytes));
     }
 

@@ -49,13 +49,13 @@ pub(crate) struct BrokerData {
 pub(crate) struct DataLoss {
     /// The last backup from before the loss.
     pub(crate) backup: BackupNote,
-    pub(crate) cause: Cause,
+    pub(crate) cause: LossCause,
     pub(crate) noticed: Timestamp,
 }
 
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Cause {
+pub(crate) enum LossCause {
     #[strum(to_string = "the brokers started over with empty volumes")]
     AllVolumes,
     #[strum(to_string = "a broker with unreplicated messages started over with an empty volume")]
@@ -79,7 +79,7 @@ impl Lineage {
 }
 
 impl DataLoss {
-    pub(crate) fn new(backup: &BackupNote, cause: Cause, noticed: Timestamp) -> Self {
+    pub(crate) fn new(backup: &BackupNote, cause: LossCause, noticed: Timestamp) -> Self {
         Self { backup: backup.without_lineage(), cause, noticed }
     }
 
@@ -106,14 +106,15 @@ impl CurrentData<'_> {
     /// The losses that this backup knows of, and the one that has happened since, if any.
     pub(crate) fn losses(&self, backup: &BackupNote) -> Vec<DataLoss> {
         let has_command_lost_data = self.state.journal.has_lost_data_since(backup.time);
-        let cause = self.lost_volumes(backup).or(has_command_lost_data.then_some(Cause::Command));
+        let cause =
+            self.lost_volumes(backup).or(has_command_lost_data.then_some(LossCause::Command));
 
         let new = cause.map(|cause| DataLoss::new(backup, cause, self.now));
         new.into_iter().chain(backup.lineage.losses.iter().cloned()).collect()
     }
 
     /// Brokers that were added or removed since the backup don't count.
-    fn lost_volumes(&self, backup: &BackupNote) -> Option<Cause> {
+    fn lost_volumes(&self, backup: &BackupNote) -> Option<LossCause> {
         let brokers = backup.lineage.brokers.iter();
         let (intact, lost): (Vec<&BrokerData>, Vec<_>) = brokers
             .filter(|broker| self.data_ids.contains_key(broker.pod.as_str()))
@@ -123,14 +124,14 @@ impl CurrentData<'_> {
         if intact.is_empty() && lost.is_empty() {
             let is_replaced = self.state.has_only_volumes_newer_than(backup.time)
                 && !self.state.journal.was_restored_since(backup.time);
-            return is_replaced.then_some(Cause::AllVolumes);
+            return is_replaced.then_some(LossCause::AllVolumes);
         }
 
         let replicas = self.state.stateful_set.as_ref().map_or(0, |set| set.replicas as usize);
         if intact.is_empty() && self.data_ids.len() >= replicas {
-            return Some(Cause::AllVolumes);
+            return Some(LossCause::AllVolumes);
         }
-        lost.iter().any(|broker| broker.has_sole_copies).then_some(Cause::OneVolume)
+        lost.iter().any(|broker| broker.has_sole_copies).then_some(LossCause::OneVolume)
     }
 }
 

@@ -42,9 +42,9 @@ pub(super) fn fetch(run: &Execution<'_>, pod: &str) -> Result<Census> {
 
 /// The balance of each queue of a backup, the losses first.
 #[derive(Default)]
-pub(crate) struct Comparison(Vec<Balance>);
+pub(crate) struct CountComparison(Vec<Balance>);
 
-impl Comparison {
+impl CountComparison {
     fn new(manifest: &Manifest, now: &Census) -> Self {
         let mut balances = balance::draw_up(manifest, now);
         balances.sort_by_key(|balance| Reverse((balance.is_lost, balance.counted)));
@@ -79,7 +79,7 @@ impl Comparison {
     }
 }
 
-impl TaskOutput for Comparison {
+impl TaskOutput for CountComparison {
     fn to_json(&self) -> Option<(&'static str, Value)> {
         Some(("queues", json!(self.0)))
     }
@@ -122,9 +122,9 @@ impl Task for CompareCounts {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         let manifest = &self.0.manifest;
-        let mut comparison = Comparison::default();
+        let mut comparison = CountComparison::default();
         let counted = wait::poll(run, SETTLING.min(run.plan.timeout), || {
-            comparison = Comparison::new(manifest, &fetch(run, &manifest.newest().pod)?);
+            comparison = CountComparison::new(manifest, &fetch(run, &manifest.newest().pod)?);
             Ok(Some(!comparison.has_losses()))
         });
 

@@ -23,7 +23,7 @@ const SHORTEST_BACKUP: u64 = 3600;
 
 /// A queue with messages that expire, and one of the queues that receive them.
 #[derive(Clone, Copy)]
-pub(super) struct Flow<'a> {
+pub(super) struct DelayFlow<'a> {
     pub(super) source: &'a CountedQueue,
     pub(super) target: &'a CountedQueue,
 }
@@ -46,7 +46,7 @@ impl<'a> Unit<'a> {
     }
 }
 
-impl Flow<'_> {
+impl DelayFlow<'_> {
     fn depends_on_order(&self) -> bool {
         Unit::containing(self.source) != Unit::containing(self.target)
     }
@@ -56,7 +56,7 @@ impl Flow<'_> {
     }
 }
 
-fn flows(manifest: &Manifest) -> Vec<Flow<'_>> {
+fn flows(manifest: &Manifest) -> Vec<DelayFlow<'_>> {
     let queues: BTreeMap<_, _> = manifest.queues.iter().map(|queue| (&queue.id, queue)).collect();
 
     let mut flows = Vec::new();
@@ -71,7 +71,7 @@ fn flows(manifest: &Manifest) -> Vec<Flow<'_>> {
         };
         for name in &route.targets {
             let id = QueueName { vhost: route.vhost.clone(), name: name.clone() };
-            flows.extend(queues.get(&id).map(|target| Flow { source, target }));
+            flows.extend(queues.get(&id).map(|target| DelayFlow { source, target }));
         }
     }
     flows
@@ -79,12 +79,12 @@ fn flows(manifest: &Manifest) -> Vec<Flow<'_>> {
 
 /// The flows that would run during a rolling backup, between queues that it copies at different
 /// moments. A message that moves in between would be in both copies, or in neither.
-pub(super) fn between_copies(manifest: &Manifest) -> Vec<Flow<'_>> {
+pub(super) fn between_copies(manifest: &Manifest) -> Vec<DelayFlow<'_>> {
     let duration = 1000 * (SHORTEST_BACKUP + manifest.bytes() / ASSUMED_RATE);
 
     // In a queue with consumers, a TTL is a safety net and not a delay.
     let mut flows = flows(manifest);
-    flows.retain(|Flow { source, target }| {
+    flows.retain(|DelayFlow { source, target }| {
         source.consumers == 0
             && source.is_due_at(source.counted_at.saturating_add(duration))
             && manifest.deciding_copy(source) != manifest.deciding_copy(target)
@@ -130,18 +130,18 @@ pub(super) fn warnings(manifest: &Manifest) -> Vec<String> {
 /// The virtual hosts in which the order of the start decides whether dead letters arrive.
 pub(crate) struct Holds<'a> {
     manifest: &'a Manifest,
-    vhosts: BTreeMap<&'a String, Vec<Flow<'a>>>,
+    vhosts: BTreeMap<&'a String, Vec<DelayFlow<'a>>>,
 }
 
 impl<'a> Holds<'a> {
     pub(crate) fn new(manifest: &'a Manifest) -> Self {
         let mut vhosts = BTreeMap::<_, Vec<_>>::new();
-        for flow in flows(manifest).into_iter().filter(Flow::depends_on_order) {
+        for flow in flows(manifest).into_iter().filter(DelayFlow::depends_on_order) {
             vhosts.entry(&flow.source.id.vhost).or_default().push(flow);
         }
 
         vhosts.retain(|vhost, flows| {
-            flows.iter().any(Flow::can_drop)
+            flows.iter().any(DelayFlow::can_drop)
                 && manifest.copies.iter().all(|copy| copy.vhost_folders.contains_key(*vhost))
         });
         Self { manifest, vhosts }
@@ -209,7 +209,7 @@ pub(super) fn release_any(target: &Target, pod: &str) -> Op {
 
 /// Orders the units of one virtual host so that each starts after its targets. A cycle is broken
 /// where the fewest messages are at risk.
-fn stages<'a>(flows: &[Flow<'a>]) -> Vec<StartStage<'a>> {
+fn stages<'a>(flows: &[DelayFlow<'a>]) -> Vec<StartStage<'a>> {
     // A quorum queue that only receives dead letters starts before the first stage.
     let classic = flows.iter().map(|flow| flow.target).filter(|it| it.kind == QueueType::Classic);
     let queues = flows.iter().map(|flow| flow.source).chain(classic);
@@ -218,7 +218,7 @@ fn stages<'a>(flows: &[Flow<'a>]) -> Vec<StartStage<'a>> {
     let mut stages = Vec::new();
     while !waiting.is_empty() {
         let mut risks: BTreeMap<_, u64> = waiting.iter().map(|unit| (*unit, 0)).collect();
-        for Flow { source, target } in flows {
+        for DelayFlow { source, target } in flows {
             if Unit::containing(target).is_some_and(|unit| waiting.contains(&unit))
                 && let Some(risk) = Unit::containing(source).and_then(|unit| risks.get_mut(&unit))
             {
@@ -263,7 +263,7 @@ mod tests {
 
     fn order(chain: &[CountedQueue]) -> Value {
         let flows: Vec<_> =
-            chain.windows(2).map(|pair| Flow { source: &pair[0], target: &pair[1] }).collect();
+            chain.windows(2).map(|pair| DelayFlow { source: &pair[0], target: &pair[1] }).collect();
         json!(stages(&flows))
     }
 

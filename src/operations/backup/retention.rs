@@ -7,13 +7,13 @@ use super::manifest::Manifest;
 use super::repository::{Backup, Entry, Repository};
 use crate::kube::target::Target;
 use crate::live::state::backup::BackupId;
-use crate::live::state::lineage::{self, Cause, CurrentData, DataLoss};
+use crate::live::state::lineage::{self, CurrentData, DataLoss, LossCause};
 use crate::rabbitmq::message_counts::CountedQueue;
 
 /// Why retention doesn't delete a backup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Protection {
-    BeforeLoss(Cause),
+    BeforeLoss(LossCause),
     LastVerified,
 }
 
@@ -108,7 +108,7 @@ pub(super) fn find_losses(
         let note = previous.note();
         losses.extend(current.losses(&note));
         if were_queues_deleted(&previous.manifest, new) {
-            losses.push(DataLoss::new(&note, Cause::DeletedQueues, current.now));
+            losses.push(DataLoss::new(&note, LossCause::DeletedQueues, current.now));
         }
     }
 

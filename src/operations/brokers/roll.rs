@@ -13,7 +13,7 @@ use crate::live::state::PodState;
 
 /// Why the brokers restart.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reason {
+pub(crate) enum RollReason {
     /// `mqctl restart`. After an interruption, the broker that restarted last may still be booting.
     Request { is_resumed: bool },
     /// A deploy has changed files that the brokers read only at boot, and leaves this many brokers.
@@ -36,24 +36,24 @@ impl<'a> Roll<'a> {
     /// # Errors
     /// The brokers would come back without their data: exit 78. A deploy needs the release name
     /// instead, because it may be the cure.
-    pub(crate) fn new(live: &'a Live, reason: Reason, pods: &[&str]) -> Result<Self, Failure> {
+    pub(crate) fn new(live: &'a Live, reason: RollReason, pods: &[&str]) -> Result<Self, Failure> {
         let (size, references) = match reason {
-            Reason::Request { .. } => {
+            RollReason::Request { .. } => {
                 guards::require_lasting_data(live, "a restart")?;
                 (live.size(), Some(ReferenceGuard::new(live)))
             }
-            Reason::NewConfiguration { brokers } => (brokers, None),
+            RollReason::NewConfiguration { brokers } => (brokers, None),
         };
 
         // With fewer than three brokers every restart interrupts the queues, so a refusal would
         // protect nothing. Nor should a queue with one member make a change impossible.
-        let is_optional = matches!(reason, Reason::Request { .. });
+        let is_optional = matches!(reason, RollReason::Request { .. });
         let small_queues =
             if is_optional && size >= 3 { SmallQueues::Refuse } else { SmallQueues::Pause };
 
-        let may_be_booting = reason != Reason::Request { is_resumed: false };
+        let may_be_booting = reason != RollReason::Request { is_resumed: false };
         let mut guard = MajorityGuard::new(live, pods, small_queues, may_be_booting);
-        guard.warns = !matches!(reason, Reason::NewConfiguration { .. });
+        guard.warns = !matches!(reason, RollReason::NewConfiguration { .. });
         Ok(Self { live, size, guard: Arc::new(guard), references })
     }
 

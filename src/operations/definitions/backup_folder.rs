@@ -32,13 +32,13 @@ pub(crate) struct BackupFolder {
 /// A file with definitions, and its age.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Backup {
+pub(crate) struct SavedDefinitions {
     pub(crate) file: PathBuf,
     saved_at: Timestamp,
     pub(crate) age_seconds: u64,
 }
 
-impl fmt::Display for Backup {
+impl fmt::Display for SavedDefinitions {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{} ago, {}", format_age(self.age_seconds), self.file.display())
     }
@@ -75,7 +75,7 @@ impl BackupFolder {
     /// # Errors
     /// The folder exists but cannot be read.
     #[expect(clippy::disallowed_methods, reason = "door: lists the backups")]
-    pub(crate) fn last(&self) -> Result<Option<Backup>> {
+    pub(crate) fn last(&self) -> Result<Option<SavedDefinitions>> {
         let entries = match fs_err::read_dir(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             entries => entries?.collect::<Result<Vec<_>, _>>()?,
@@ -86,13 +86,13 @@ impl BackupFolder {
 
     /// Reads the age from the name of the file, which survives a copy. `None` if mqctl has not
     /// named the file.
-    pub(crate) fn backup(&self, file: &Path) -> Option<Backup> {
+    pub(crate) fn backup(&self, file: &Path) -> Option<SavedDefinitions> {
         let time = file.file_name()?.to_str()?.strip_prefix(&self.prefix)?;
         let time = jiff::civil::DateTime::strptime(ENDING, time).ok()?;
         let saved = jiff::tz::Offset::UTC.to_timestamp(time).ok()?.as_second();
 
         let age_seconds = u64::try_from(self.now.as_second() - saved).unwrap_or(0);
-        Some(Backup { file: file.to_owned(), saved_at: Timestamp(saved), age_seconds })
+        Some(SavedDefinitions { file: file.to_owned(), saved_at: Timestamp(saved), age_seconds })
     }
 
     /// Describes the last backup, for a plan that cannot export the definitions.

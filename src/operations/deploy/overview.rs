@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::engine::{Impact, Overview, Plan};
 use crate::helm::HelmRelease;
 use crate::kube::objects;
-use crate::live::journal::Change;
+use crate::live::journal::RecordedChange;
 use crate::profile::{self, Release, record};
 use crate::rabbitmq::message_counts::Census;
 use crate::rabbitmq::queues::QueueType;
@@ -95,7 +95,7 @@ pub(super) fn fetch(
 }
 
 /// How the profile differs from the one that mqctl has applied last. `None` if that is unknown.
-pub(super) fn profile_changes(change: &ReleaseChange<'_>) -> Option<Vec<Change>> {
+pub(super) fn profile_changes(change: &ReleaseChange<'_>) -> Option<Vec<RecordedChange>> {
     let applied = record::decode(change.state.secret_annotations.profile.as_ref()?)?;
     let mut old = settings(&applied)?;
     let new = settings(&change.final_profile().text.0)?;
@@ -159,7 +159,7 @@ fn entries(value: &Value) -> Vec<String> {
     }
 }
 
-fn compare(old: &Settings, new: &Settings) -> Vec<Change> {
+fn compare(old: &Settings, new: &Settings) -> Vec<RecordedChange> {
     let schema = profile::schema();
 
     let mut changes = Vec::new();
@@ -169,7 +169,7 @@ fn compare(old: &Settings, new: &Settings) -> Vec<Change> {
         let default = default.map(entries).unwrap_or_default();
         let [before, after] = [old, new].map(|settings| settings.get(path).unwrap_or(&default));
         if before != after {
-            changes.push(Change {
+            changes.push(RecordedChange {
                 field: one_line(&path.join(".")),
                 old: before.iter().filter(|entry| !after.contains(entry)).cloned().collect(),
                 new: after.iter().filter(|entry| !before.contains(entry)).cloned().collect(),
@@ -179,7 +179,7 @@ fn compare(old: &Settings, new: &Settings) -> Vec<Change> {
     changes
 }
 
-fn rows(Change { field, old, new }: &Change) -> Vec<[Text; 2]> {
+fn rows(RecordedChange { field, old, new }: &RecordedChange) -> Vec<[Text; 2]> {
     let row = |style: Style, sign: char, value: &str| {
         [style.text(format!("{sign} {field}")), value.into()]
     };

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::release_change::{Operation, ReleaseChange};
+use super::release_change::{DeployCommand, ReleaseChange};
 use super::steps::{distribution, recreate_statefulset};
 use super::version_check;
 use crate::chart::{EmbeddedChart, profile_hint};
@@ -42,7 +42,7 @@ pub(super) fn check_local(change: &ReleaseChange<'_>) -> Result<()> {
     refuse(needs_profile_change(ErrorCode::Username, drift::username(&drift_input(change))))?;
     refuse(unusable_password(change))?;
 
-    if change.operation == Operation::Install {
+    if change.operation == DeployCommand::Install {
         refuse(version_check::refused(change))?;
     }
     refuse(fewer_brokers_without_chart(change))?;
@@ -112,7 +112,7 @@ fn being_deleted(change: &ReleaseChange<'_>) -> Option<Failure> {
 
 fn not_installed(change: &ReleaseChange<'_>) -> Option<Failure> {
     let ReleaseChange { release, state, .. } = *change;
-    if change.operation == Operation::Install || state.release.is_present() {
+    if change.operation == DeployCommand::Install || state.release.is_present() {
         return None;
     }
 

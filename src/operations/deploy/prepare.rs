@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::change_preview::ChangePreview;
 use super::phases::DeployPlan;
 use super::planner::{self, Additions};
-use super::release_change::{Operation, OptIns, ReleaseChange};
+use super::release_change::{DeployCommand, OptIns, ReleaseChange};
 use super::steps::definitions::PendingDefinitions;
 use super::steps::{recreate_statefulset, secret_values};
 use super::{
@@ -69,7 +69,7 @@ impl PreparedPlan {
 }
 
 /// The result of planning a change.
-pub(crate) enum Planned {
+pub(crate) enum PlannedChange {
     /// This plan has to run before the change can be planned.
     Prerequisite(Box<Plan>),
     Change(Box<DeployPlan>),
@@ -119,7 +119,7 @@ fn stuck_on_prerequisite(plan: &Plan) -> Failure {
 /// `mqctl plan` passes no `operation`: an existing release is upgraded, a missing one is installed.
 pub(crate) fn prepare(
     name: Option<&str>,
-    operation: Option<Operation>,
+    operation: Option<DeployCommand>,
     opt_ins: OptIns<'_>,
     context: &Context,
 ) -> Result<PreparedPlan> {
@@ -127,7 +127,7 @@ pub(crate) fn prepare(
     context.require_tools()?;
     let local = read_local_credentials(context, &release.profile)?;
 
-    if operation == Some(Operation::Install)
+    if operation == Some(DeployCommand::Install)
         && let Some(plan) =
             prerequisites::operator(context, &release, "install", opt_ins.operator_manifest)?
     {
@@ -142,7 +142,7 @@ pub(crate) fn prepare_for(
     context: &Context,
     release: &Release,
     local: ResolvedCredentials,
-    operation: Option<Operation>,
+    operation: Option<DeployCommand>,
     opt_ins: OptIns<'_>,
 ) -> Result<PreparedPlan> {
     let profile = &release.profile;
@@ -158,7 +158,7 @@ pub(crate) fn prepare_for(
         helm_records::require_usable(&context.tools, release)?;
     }
     pending_release::require_no_running_helm(release, &state, context.now())?;
-    if matches!(operation, Some(Operation::Upgrade { .. })) {
+    if matches!(operation, Some(DeployCommand::Upgrade { .. })) {
         let timeout = context.timeout_or(profile.timeouts.boot);
         if let Some(plan) = upgrade_path::await_rollout(release, &state, timeout) {
             return Ok(PreparedPlan::prerequisite(plan, local));
@@ -177,8 +177,10 @@ pub(crate) fn prepare_for(
         move_volumes::assume_moved(profile, &mut state);
     }
     let change = match plan_change(context, release, &state, &credentials, operation, opt_ins)? {
-        Planned::Prerequisite(plan) => return Ok(PreparedPlan::prerequisite(*plan, credentials)),
-        Planned::Change(change) => change.to_plan(),
+        PlannedChange::Prerequisite(plan) => {
+            return Ok(PreparedPlan::prerequisite(*plan, credentials));
+        }
+        PlannedChange::Change(change) => change.to_plan(),
     };
     let Some(mut plan) = moving else {
         return Ok(PreparedPlan {
@@ -203,9 +205,9 @@ pub(crate) fn plan_change(
     release: &Release,
     state: &Live,
     credentials: &ResolvedCredentials,
-    operation: Option<Operation>,
+    operation: Option<DeployCommand>,
     opt_ins: OptIns<'_>,
-) -> Result<Planned> {
+) -> Result<PlannedChange> {
     let release = &state.adapt(release);
 
     // If the upgrade needs intermediate versions, the first of them gets all checks below.
@@ -226,7 +228,7 @@ pub(crate) fn plan_change(
         chart: profile.chart_source(&context.cache()?),
         timeout: context.timeout_or(profile.timeouts.boot),
         address_timeout: context.timeout_or(exposure::LIMIT),
-        operation: operation.unwrap_or_else(|| Operation::for_state(state, opt_ins)),
+        operation: operation.unwrap_or_else(|| DeployCommand::for_state(state, opt_ins)),
         opt_ins,
         next: None,
         import: None,
@@ -247,7 +249,7 @@ pub(crate) fn plan_change(
     let definitions = DefinitionsFile::readable(profile);
     let preview = ChangePreview::fetch(context, &change, operation.is_none(), definitions.as_ref());
     if let Some(plan) = prerequisites::adoption(context, &change, &preview)? {
-        return Ok(Planned::Prerequisite(Box::new(plan)));
+        return Ok(PlannedChange::Prerequisite(Box::new(plan)));
     }
     let preview = preview?;
     require_matching_chart(&change, &preview.objects)?;
@@ -300,7 +302,7 @@ pub(crate) fn plan_change(
     if overview::is_wanted(context) {
         planned.outline.notes.overview = overview::fetch(context, &change, &plan);
     }
-    Ok(Planned::Change(Box::new(planned)))
+    Ok(PlannedChange::Change(Box::new(planned)))
 }
 
 /// Reads the secrets that are known without the cluster, and warns if they are easy to get.

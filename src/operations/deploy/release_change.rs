@@ -35,7 +35,7 @@ pub struct ReleaseChange<'a> {
     pub timeout: Duration,
     /// The time limit for the external address.
     pub address_timeout: Duration,
-    pub operation: Operation,
+    pub operation: DeployCommand,
     pub opt_ins: OptIns<'a>,
 
     /// The next revision and the brokers' answers. `None` if the release does not exist yet, or
@@ -53,7 +53,7 @@ pub struct ReleaseChange<'a> {
 /// The command that the plan is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
-pub enum Operation {
+pub enum DeployCommand {
     Install,
     Upgrade {
         /// Whether to enable all stable feature flags after the upgrade.
@@ -106,7 +106,7 @@ pub struct NextRevision {
     pub backup: PathBuf,
 }
 
-impl Operation {
+impl DeployCommand {
     /// An upgrade if the release exists, and an installation otherwise.
     pub(super) fn for_state(state: &ClusterState, opt_ins: OptIns<'_>) -> Self {
         if state.release.is_present() {

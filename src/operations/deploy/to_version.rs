@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use super::prepare::{self, PreparedPlan};
-use super::release_change::{Operation, OptIns};
+use super::release_change::{DeployCommand, OptIns};
 use super::upgrade_path;
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
@@ -18,7 +18,7 @@ use crate::text::Text;
 pub(crate) fn prepare(
     name: Option<&str>,
     version: &str,
-    operation: Option<Operation>,
+    operation: Option<DeployCommand>,
     opt_ins: OptIns<'_>,
     context: &Context,
 ) -> Result<PreparedPlan> {

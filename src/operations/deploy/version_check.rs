@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use serde_json::Value;
 
-use super::release_change::{Operation, ReleaseChange};
+use super::release_change::{DeployCommand, ReleaseChange};
 use super::upgrade_path;
 use crate::chart::ChartRef;
 use crate::error::Failure;
@@ -80,8 +80,8 @@ pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     }
 
     match change.operation {
-        Operation::Install => Some(needs_upgrade(change, existing_tag)),
-        Operation::Upgrade { .. } => refused_version_step(change, &brokers),
+        DeployCommand::Install => Some(needs_upgrade(change, existing_tag)),
+        DeployCommand::Upgrade { .. } => refused_version_step(change, &brokers),
     }
 }
 

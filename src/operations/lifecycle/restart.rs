@@ -10,7 +10,7 @@ use crate::live::journal::Operation;
 use crate::live::refusals::require_running_set;
 use crate::live::state::{BrokerPod, PodState};
 use crate::operations::brokers::login::{log_in, ready_line};
-use crate::operations::brokers::roll::{Reason, Roll};
+use crate::operations::brokers::roll::{Roll, RollReason};
 use crate::operations::brokers::start::withdraw_announcement;
 use crate::profile::Release;
 use crate::system::units;
@@ -37,7 +37,7 @@ pub(crate) fn restart(live: &Live, timeout: Duration) -> Result<Plan, Failure> {
     }
 
     let pods: Vec<&str> = pending.iter().map(|pod| pod.name.as_str()).collect();
-    let roll = Roll::new(live, Reason::Request { is_resumed: resumes }, &pods)?;
+    let roll = Roll::new(live, RollReason::Request { is_resumed: resumes }, &pods)?;
     let detail = match live.size() {
         1 => "clients cannot connect meanwhile",
         2 => "once all brokers and queue members run",

@@ -15,7 +15,7 @@ use crate::live::journal::Migration;
 use crate::operations::definitions::backup::SaveDefinitions;
 use crate::operations::definitions::import;
 use crate::operations::definitions::tasks::VerifyDefinitions;
-use crate::operations::profile_file::create::{self, Files};
+use crate::operations::profile_file::create::{self, ProfileFiles};
 use crate::profile::Profile;
 use crate::profile::helm::chart_change::LayoutComparison;
 use crate::rabbitmq::inventory::ClusterInventory;
@@ -50,7 +50,7 @@ pub struct MigrationInput<'a> {
     /// The queues and clients of the new release, if its installation is complete.
     pub new_inventory: Option<&'a ClusterInventory>,
     /// The new profile, if it has to be written.
-    pub files: Option<Files<'a>>,
+    pub files: Option<ProfileFiles<'a>>,
     /// The remaining steps to install the new release.
     pub install: Plan,
     /// The properties that both charts must share if the new one is to use the existing volumes.

@@ -22,7 +22,7 @@ use crate::ui::page::Page;
 
 /// The input of the planner.
 pub struct InitInput<'a> {
-    pub files: Files<'a>,
+    pub files: ProfileFiles<'a>,
     pub release: &'a Release,
     pub credentials: &'a ResolvedCredentials,
     pub options: &'a InstallOptions,
@@ -33,7 +33,7 @@ pub struct InitInput<'a> {
 }
 
 /// The profile to write, and what exists at its path.
-pub struct Files<'a> {
+pub struct ProfileFiles<'a> {
     pub draft: &'a ProfileDraft,
     pub existing: ExistingFile,
     /// The whole new `.gitignore`, if the rule for secrets is missing in it.
@@ -87,7 +87,7 @@ fn profile_args(profile: &Profile) -> Vec<String> {
     vec!["--profile".to_owned(), profile.path.display().to_string()]
 }
 
-pub(crate) fn write_profile(files: &Files<'_>) -> Result<Option<Step>> {
+pub(crate) fn write_profile(files: &ProfileFiles<'_>) -> Result<Option<Step>> {
     let (detail, diff) = match &files.existing {
         ExistingFile::Same => return Ok(None),
         ExistingFile::Missing => ("new; explains every field, with defaults commented out", None),
@@ -102,7 +102,7 @@ pub(crate) fn write_profile(files: &Files<'_>) -> Result<Option<Step>> {
     Ok(Some(Step { diff, ..step }))
 }
 
-fn already_exists(files: &Files<'_>) -> Failure {
+fn already_exists(files: &ProfileFiles<'_>) -> Failure {
     let profile = &files.draft.profile;
     let path = profile.path.display();
     let (message, comment) = match &files.existing {
@@ -118,7 +118,7 @@ fn already_exists(files: &Files<'_>) -> Failure {
 }
 
 /// Adds the rule for secrets files to `.gitignore`, unless it is there.
-pub(crate) fn write_rule(files: &Files<'_>) -> Option<Step> {
+pub(crate) fn write_rule(files: &ProfileFiles<'_>) -> Option<Step> {
     let text = files.ignore.clone()?;
     let path = ignore_file(&files.draft.profile.path);
     Some(write_file(path, text, "keeps *.secrets.yaml out of Git"))
@@ -234,8 +234,8 @@ fn namesake_warning(input: &InitInput<'_>) -> Option<String> {
 }
 
 /// Reads what exists at the path of a new profile, and the `.gitignore` beside it.
-pub(crate) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<Files<'_>> {
+pub(crate) fn read_files(draft: &ProfileDraft, may_replace: bool) -> Result<ProfileFiles<'_>> {
     let existing = existing::compare(draft)?;
     let ignore = git::missing_gitignore_rule(&ignore_file(&draft.profile.path))?;
-    Ok(Files { draft, existing, ignore, may_replace })
+    Ok(ProfileFiles { draft, existing, ignore, may_replace })
 }

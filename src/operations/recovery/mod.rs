@@ -28,7 +28,7 @@ use crate::operations::credentials::rotate;
 use crate::profile::{Profile, Release};
 use crate::system::units::{count, format_duration};
 use crate::text::{Text, mqctl, text};
-use queues::check::{CountMessages, WaitForQueueLeaders};
+use queues::check::{CountQueueMessages, WaitForQueueLeaders};
 use queues::repair::RestoreMembers;
 use start_first::ForceBootMethod;
 use std::collections::BTreeMap;
@@ -221,7 +221,7 @@ impl Recovery<'_> {
         let serving =
             self.evidence.nodes.iter().find(|node| node.runs && !node.runs_without_metadata())?;
         let step = Step::reads("count messages", format!("through {}", serving.pod))
-            .action(CountMessages { pod: serving.pod.clone() })
+            .action(CountQueueMessages { pod: serving.pod.clone() })
             .done("messages counted");
         Some(step)
     }

@@ -10,8 +10,8 @@ use crate::live::credentials::{self, ResolvedCredentials, users};
 use crate::live::observe::require_permissions;
 use crate::live::state::{ClusterState, helm_records};
 use crate::operations::deploy::phases::DeployPlan;
-use crate::operations::deploy::prepare::{self, Planned};
-use crate::operations::deploy::release_change::{Operation, OptIns};
+use crate::operations::deploy::prepare::{self, PlannedChange};
+use crate::operations::deploy::release_change::{DeployCommand, OptIns};
 use crate::operations::lifecycle::delete;
 use crate::operations::pending_release;
 use crate::profile::{Profile, Release};
@@ -59,11 +59,11 @@ pub(crate) fn plan_installation(
     }
 
     let opt_ins = OptIns { replaces_release, ..OptIns::default() };
-    let install = Some(Operation::Install);
+    let install = Some(DeployCommand::Install);
     match prepare::plan_change(context, release, &state, credentials, install, opt_ins)? {
-        Planned::Change(installation) => Ok(*installation),
+        PlannedChange::Change(installation) => Ok(*installation),
         // Without opt-ins, a missing prerequisite is refused before it gets here.
-        Planned::Prerequisite(plan) => bail!("this has to be done first: {}", plan.summary),
+        PlannedChange::Prerequisite(plan) => bail!("this has to be done first: {}", plan.summary),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use super::old_release::{Volumes, delete_command, has_unused_volumes};
+use super::old_release::{OldVolumes, delete_command, has_unused_volumes};
 use crate::context::Context;
 use crate::engine::{Condition, Plan, Step};
 use crate::error::exit_code::ExitCode;
@@ -41,7 +41,7 @@ fn plan_return(context: &Context, live: &Live) -> Result<Option<Plan>> {
         return Ok(Some(keep_running(live, old)));
     }
 
-    let volumes = Volumes::fetch(context, live)?;
+    let volumes = OldVolumes::fetch(context, live)?;
     let found: Option<Vec<_>> = old.volumes.iter().map(|it| volumes.find(it).cloned()).collect();
     Ok(found.map(|old_volumes| bring_back(live, old, &old_volumes, volumes.in_place)))
 }
@@ -185,7 +185,8 @@ fn end_restore(context: &Context, live: &Live) -> Result<Plan> {
 
     let mut steps = Vec::new();
     if has_unused_volumes(live) {
-        let kept = Kept { volumes: Volumes::fetch(context, live)?.in_place, helm_history: false };
+        let kept =
+            Kept { volumes: OldVolumes::fetch(context, live)?.in_place, helm_history: false };
         steps.extend(removal::replace(live, &kept));
     }
     let end = Step::changes("end the restore", "in the journal")

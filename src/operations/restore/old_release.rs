@@ -19,7 +19,7 @@ use crate::live::journal::{ReplacedRelease, RestoreStage};
 use crate::live::observe::{StateQuery, require_readable};
 use crate::live::preview::quota;
 use crate::live::state::{ClusterState, VolumeClaim};
-use crate::operations::backup::counts::Comparison;
+use crate::operations::backup::counts::CountComparison;
 use crate::operations::backup::repository::Backup;
 use crate::operations::brokers::removal::Kept;
 use crate::operations::brokers::volumes::{self, BrokerVolume};
@@ -33,14 +33,14 @@ use crate::ui::output;
 const SAME_INCIDENT: i64 = 24 * 3600;
 
 /// The volumes that exist before a restore, or before it's abandoned.
-pub(super) struct Volumes {
+pub(super) struct OldVolumes {
     /// Those of the present brokers that may have data.
     pub(super) in_place: Vec<BrokerVolume>,
     /// Those that a restore or a move has set aside earlier.
     set_aside: Vec<BrokerVolume>,
 }
 
-impl Volumes {
+impl OldVolumes {
     /// # Errors
     /// The user may not set the volumes aside.
     pub(super) fn fetch(context: &Context, live: &Live) -> Result<Self> {
@@ -170,7 +170,7 @@ impl OldRelease {
         live: &Live,
         backup: &Backup,
     ) -> Result<Self> {
-        let volumes = Volumes::fetch(context, live)?;
+        let volumes = OldVolumes::fetch(context, live)?;
 
         // If the user is still trying backups, the release to go back to is the one from before the
         // first attempt.
@@ -265,7 +265,7 @@ impl Task for DeleteOldVolumes {
     }
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
-        if run.report.output::<Comparison>().has_losses() {
+        if run.report.output::<CountComparison>().has_losses() {
             run.done_message = Some("old volumes kept, because messages are missing".to_owned());
             return Ok(());
         }

@@ -38,14 +38,14 @@ use crate::system::process::StdinPart;
 use crate::system::secret::SecretKind;
 use crate::text::{Text, mqctl, text};
 
-pub(crate) struct Restore<'a> {
+pub(crate) struct RestorePlanner<'a> {
     pub(crate) release: &'a Release,
     pub(crate) backup: &'a Arc<Backup>,
     /// The first user had another password than the profile has now.
     pub(crate) sets_password: bool,
 }
 
-impl Restore<'_> {
+impl RestorePlanner<'_> {
     /// `install` is the installation on the cluster without the objects in `old`. `new_set` is the
     /// StatefulSet that it creates.
     pub(crate) fn plan(

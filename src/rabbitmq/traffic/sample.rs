@@ -65,7 +65,7 @@ pub struct Sample {
     pub(super) queues: Vec<QueueTraffic>,
     /// With the id of the channel.
     pub(super) flows: Vec<(FlowKind, String, QueueName, Count)>,
-    pub(super) connections: Connections,
+    pub(super) connections: SampledConnections,
     /// Channel, queue and prefetch.
     pub(super) consumers: Vec<(String, QueueName, u64)>,
     pub(super) pending: Vec<Pending>,
@@ -126,7 +126,7 @@ pub(super) enum FlowKind {
 
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Connections {
+pub(super) struct SampledConnections {
     pub(super) clients: Vec<ClientConnections>,
     /// The connection of each open channel.
     pub(super) channels: BTreeMap<String, String>,

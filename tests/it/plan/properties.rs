@@ -14,7 +14,7 @@ use mqctl::live::Live;
 use mqctl::live::credentials::{CredentialOrigin, ResolvedCredentials};
 use mqctl::live::state::{BrokerSet, ClusterState, Existence};
 use mqctl::operations::deploy::planner::{Additions, install};
-use mqctl::operations::deploy::release_change::{Operation, OptIns, ReleaseChange};
+use mqctl::operations::deploy::release_change::{DeployCommand, OptIns, ReleaseChange};
 use mqctl::operations::lifecycle::delete;
 use mqctl::profile;
 use mqctl::profile::{Profile, Release};
@@ -180,7 +180,7 @@ fn planned(
         import: None,
         forecast: &[],
         drift: &[],
-        operation: Operation::Install,
+        operation: DeployCommand::Install,
         later: &[],
         opt_ins: OptIns::default(),
     };

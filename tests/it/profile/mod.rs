@@ -212,13 +212,3 @@ fn no_sources_runs_no_source_command() {
         "{run}"
     );
 }
-
-/// Profiles in two folders: one is hidden by another of the same name, and one has an error.
-fn places() -> World {
-    let world = World::with_secrets();
-    fs::create_dir(world.path("work/more")).unwrap();
-    world.write("work/more/prodmq.yaml", PROFILE);
-    world.write("work/more/shop.yaml", "format: 1\nnamespace: shop\nrelease: shopmq\n");
-    world.write("work/more/dev.yaml", "format: 1\n");
-    world
-}

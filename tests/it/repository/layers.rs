@@ -61,7 +61,8 @@ impl<'ast> Visit<'ast> for Imports {
     }
 
     fn visit_path(&mut self, path: &'ast syn::Path) {
-        self.add(&Vec::from_iter(path.segments.iter().map(|segment| segment.ident.to_string())));
+        let segments: CratePath = path.segments.iter().map(|it| it.ident.to_string()).collect();
+        self.add(&segments);
         visit::visit_path(self, path);
     }
 }

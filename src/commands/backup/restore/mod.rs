@@ -22,7 +22,7 @@ use crate::operations::reinstall;
 use crate::operations::restore::checks::{self, check_archives};
 use crate::operations::restore::dependencies::{self, Dependencies};
 use crate::operations::restore::old_release::{self, OldRelease};
-use crate::operations::restore::planner::Restore;
+use crate::operations::restore::planner::RestorePlanner;
 use crate::profile::Release;
 use crate::rabbitmq::inventory;
 use crate::system::secret::{Secret, SecretKind, SecretStore};
@@ -84,7 +84,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
     let password = credentials.secrets.get(SecretKind::Password).map(Secret::fingerprint);
     let saved_password = backup.manifest.password_fingerprint.as_ref();
     let sets_password = !password.zip(saved_password).is_some_and(|(now, then)| now.is(then));
-    let restore = Restore { release, backup, sets_password };
+    let restore = RestorePlanner { release, backup, sets_password };
 
     let same = interrupted.as_ref().filter(|note| note.backup.id == backup.entry.id);
     if let Some(progress) = same
@@ -154,7 +154,7 @@ pub(super) fn run(args: &RestoreArgs, context: &Context) -> Result<ExitCode> {
 /// its users, can only be planned once the brokers run.
 fn resume(
     context: &Context,
-    restore: &Restore<'_>,
+    restore: &RestorePlanner<'_>,
     mut plan: Plan,
     secrets: &mut SecretStore,
 ) -> Result<ExitCode> {

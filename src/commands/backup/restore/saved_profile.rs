@@ -22,7 +22,7 @@ use crate::live::credentials::approval::{Approval, Request};
 use crate::live::observe::fetch_object;
 use crate::operations::backup::attachments::Attachments;
 use crate::operations::backup::attachments::collect::chart_location;
-use crate::operations::backup::attachments::files::{self, Files};
+use crate::operations::backup::attachments::files::{self, AttachedFiles};
 use crate::operations::backup::repository::Backup;
 use crate::operations::profile_file::create::{read_files, write_profile, write_rule};
 use crate::operations::profile_file::local_inputs;
@@ -190,7 +190,7 @@ impl Edits {
         }
     }
 
-    fn use_files(&mut self, files: &Files, folder: &str) {
+    fn use_files(&mut self, files: &AttachedFiles, folder: &str) {
         if files.has_definitions() {
             self.replace(&["definitions"], format!("{folder}/{}", files::DEFINITIONS));
         } else if !self.fields["definitions"].is_null() {
@@ -257,7 +257,11 @@ impl Edits {
 }
 
 /// Helm renders the chart before the plan is shown, and lets it read the cluster.
-fn require_chart_approval(context: &Context, files: &Files, destination: &str) -> Result<()> {
+fn require_chart_approval(
+    context: &Context,
+    files: &AttachedFiles,
+    destination: &str,
+) -> Result<()> {
     let problem = "the chart comes from the backup, and can read any Secret that you may read";
     let request = Request {
         heading: problem,
@@ -275,7 +279,7 @@ fn require_chart_approval(context: &Context, files: &Files, destination: &str) -
 
 #[derive(Clone, Debug)]
 struct WriteFiles {
-    files: Files,
+    files: AttachedFiles,
     folder: PathBuf,
 }
 

@@ -24,7 +24,7 @@ const FORMAT: u32 = 1;
 const MOST_MEMORY: usize = 256;
 
 /// All that was read, with its secrets.
-pub(super) struct Evidence<'a> {
+pub(super) struct BundleEvidence<'a> {
     pub(super) release: SavedRelease,
     /// The secrets that the doctor compares with those in the cluster.
     pub(super) secrets: &'a SecretStore,
@@ -65,7 +65,7 @@ struct SavedCall {
     timed_out: bool,
 }
 
-impl Evidence<'_> {
+impl BundleEvidence<'_> {
     /// Returns the command lines and the names of all objects. They stay readable, even if a Secret
     /// contains one.
     pub(super) fn public_names(&self) -> String {

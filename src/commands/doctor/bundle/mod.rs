@@ -28,7 +28,7 @@ use crate::text::printable::one_line;
 use crate::text::{mqctl, text};
 use crate::ui::output;
 use archive::Files;
-use evidence::Evidence;
+use evidence::BundleEvidence;
 use redact::Redactor;
 use saved_release::SavedRelease;
 
@@ -124,7 +124,7 @@ fn create(context: &Context, input: &DoctorInput<'_>) -> Result<NewBundle> {
     let original = original?;
     let attachments = attachments::fetch(context, &original)?;
     let release = SavedRelease::new(context, input.release)?;
-    let evidence = Evidence { release, secrets: input.secrets, recording, attachments };
+    let evidence = BundleEvidence { release, secrets: input.secrets, recording, attachments };
 
     // The first pass finds the secrets. The second one can then also mask them in the files before
     // their own.

@@ -10,7 +10,7 @@ use anyhow::Result;
 use serde_json::{Map, Value};
 
 use super::helm_release::ReleaseSnapshot;
-use super::planner::{Comparison, Differences};
+use super::planner::{RenderComparison, RenderDifferences};
 use super::to_profile::value_at;
 use crate::chart::{self, POLICY};
 use crate::context::Context;
@@ -47,7 +47,7 @@ type Manifest = Result<String, String>;
 impl ComparisonInput<'_> {
     /// Compares the candidates with the release. Returns the index of the first one with the fewest
     /// unexplained differences, and all its differences.
-    pub(super) fn choose(&self, candidates: &[&Profile]) -> Result<(usize, Comparison)> {
+    pub(super) fn choose(&self, candidates: &[&Profile]) -> Result<(usize, RenderComparison)> {
         // The release's own values are rendered twice, which shows the fields that the chart
         // generates. Each stage follows.
         let stages = self.deliberate_changes();
@@ -60,22 +60,22 @@ impl ComparisonInput<'_> {
                 let unexplained = vec![not_compared(&error)];
                 // The last candidate keeps the most values.
                 let last = candidates.len() - 1;
-                return Ok((last, Comparison { unexplained, ..Comparison::default() }));
+                return Ok((last, RenderComparison { unexplained, ..RenderComparison::default() }));
             }
         };
         let generated = ManifestDiff::between(&manifests[0], &manifests[1]).objects;
 
-        let mut comparison = Comparison::default();
+        let mut comparison = RenderComparison::default();
         let mut expected = &manifests[1];
         for (stage, manifest) in stages.into_iter().zip(&manifests[2..]) {
             let objects = between(expected, manifest, &generated);
-            comparison.deliberate.extend(Differences::new(stage.reason, objects));
+            comparison.deliberate.extend(RenderDifferences::new(stage.reason, objects));
             expected = manifest;
         }
 
         // Other differences come from the files of the chart, or from the values of the profile.
         let of_chart = self.compare_with_deployed(&manifests[0], &manifests[1])?;
-        comparison.unexplained.extend(Differences::new(OTHER_CHART, of_chart));
+        comparison.unexplained.extend(RenderDifferences::new(OTHER_CHART, of_chart));
         let (chosen, of_values) = self.closest(candidates, expected, &generated)?;
         comparison.unexplained.extend(of_values);
 
@@ -91,7 +91,7 @@ impl ComparisonInput<'_> {
         candidates: &[&Profile],
         expected: &str,
         generated: &[ObjectChange],
-    ) -> Result<(usize, Option<Differences>)> {
+    ) -> Result<(usize, Option<RenderDifferences>)> {
         let mut results = Vec::new();
         for (index, profile) in candidates.iter().enumerate() {
             let values = Profile::values_for_stdin(&chart_values(profile, self.state));
@@ -103,7 +103,7 @@ impl ComparisonInput<'_> {
                 }
             };
 
-            match Differences::new(OTHER_VALUES, between(expected, &manifest, generated)) {
+            match RenderDifferences::new(OTHER_VALUES, between(expected, &manifest, generated)) {
                 Some(differences) => results.push((differences.count(), index, differences)),
                 None => return Ok((index, None)),
             }
@@ -197,7 +197,7 @@ impl ComparisonInput<'_> {
         Ok(manifests)
     }
 
-    fn mask_secrets(&self, differences: &mut Differences) {
+    fn mask_secrets(&self, differences: &mut RenderDifferences) {
         let objects = mem::take(&mut differences.objects);
         let mut diff = ManifestDiff { objects, ..ManifestDiff::default() };
         diff.redact(&|text| self.secrets.redact(text) != text);
@@ -264,7 +264,7 @@ fn between(old: &str, new: &str, generated: &[ObjectChange]) -> Vec<ObjectChange
     changes
 }
 
-fn not_compared(error: &str) -> Differences {
+fn not_compared(error: &str) -> RenderDifferences {
     let reason = format!("mqctl could not compare the objects: {error}");
-    Differences { reason, objects: Vec::new() }
+    RenderDifferences { reason, objects: Vec::new() }
 }

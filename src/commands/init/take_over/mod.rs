@@ -28,7 +28,7 @@ use crate::system::{secrets_file, yaml};
 use crate::ui::prompt::Interactivity;
 use comparison::ComparisonInput;
 use helm_release::ReleaseSnapshot;
-use planner::ImportInput;
+use planner::TakeOverInput;
 use to_profile::{Chart, ImportedProfile};
 
 mod comparison;
@@ -176,7 +176,7 @@ fn import(
     };
     let (chosen, comparison) = input.choose(&profiles)?;
 
-    let plan = planner::take_over(ImportInput {
+    let plan = planner::take_over(TakeOverInput {
         files: read_files(&drafts[chosen], may_replace(args, context))?,
         release,
         adoption,

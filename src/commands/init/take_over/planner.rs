@@ -12,7 +12,7 @@ use crate::operations::deploy::object_changes;
 use crate::operations::deploy::steps::secret_values;
 use crate::operations::profile_file::about;
 use crate::operations::profile_file::create::{
-    Files, profile_warnings, write_profile, write_rule, written_line,
+    ProfileFiles, profile_warnings, write_profile, write_rule, written_line,
 };
 use crate::profile::Release;
 use crate::system::secret::references::SecretValues;
@@ -20,12 +20,12 @@ use crate::text::{Text, text};
 use crate::ui::page::Page;
 
 /// The input of the planner.
-pub struct ImportInput<'a> {
-    pub files: Files<'a>,
+pub struct TakeOverInput<'a> {
+    pub files: ProfileFiles<'a>,
     pub release: &'a Release,
     /// The plan that stores cookie and password in the secrets file and in mqctl's Secret.
     pub adoption: Plan,
-    pub comparison: Comparison,
+    pub comparison: RenderComparison,
     /// The other secrets in the values of the release.
     pub secret_values: &'a SecretValues,
     /// The secrets file, unless it has these values already.
@@ -38,13 +38,13 @@ pub struct ImportInput<'a> {
 
 /// The differences between the objects of the release and those that the profile renders.
 #[derive(Default)]
-pub struct Comparison {
-    pub deliberate: Vec<Differences>,
-    pub unexplained: Vec<Differences>,
+pub struct RenderComparison {
+    pub deliberate: Vec<RenderDifferences>,
+    pub unexplained: Vec<RenderDifferences>,
 }
 
 /// Differences with a common cause.
-pub struct Differences {
+pub struct RenderDifferences {
     pub reason: String,
     pub objects: Vec<ObjectChange>,
 }
@@ -53,8 +53,8 @@ pub struct Differences {
 ///
 /// # Errors
 /// Another profile exists at the path and may not be replaced: exit 64, nothing changed.
-pub fn take_over(input: ImportInput<'_>) -> Result<Plan> {
-    let ImportInput { files, release, adoption, comparison, state, .. } = input;
+pub fn take_over(input: TakeOverInput<'_>) -> Result<Plan> {
+    let TakeOverInput { files, release, adoption, comparison, state, .. } = input;
     let profile = &files.draft.profile;
 
     // An existing profile that stays the same needs no second consent to its differences.
@@ -100,7 +100,7 @@ pub fn take_over(input: ImportInput<'_>) -> Result<Plan> {
     })
 }
 
-impl Comparison {
+impl RenderComparison {
     /// The step that lists all differences. With an unexplained one it needs the release's name,
     /// because the first upgrade would apply that difference with `--yes` alone.
     fn step(&self) -> Step {
@@ -134,7 +134,7 @@ impl Comparison {
     }
 }
 
-impl Differences {
+impl RenderDifferences {
     /// `None` if no object differs.
     pub(super) fn new(reason: impl Into<String>, objects: Vec<ObjectChange>) -> Option<Self> {
         if objects.is_empty() {

@@ -14,7 +14,7 @@ use crate::live::{Live, discovery};
 use crate::rabbitmq::messages;
 use crate::system::units::count;
 use crate::ui::{output, prompt};
-use page::Sample;
+use page::PeekedMessages;
 
 mod page;
 
@@ -69,7 +69,7 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
             peek.require(&context.tools, &release.target, &queue.pod, "read the messages")?;
     }
 
-    let sample = Sample { release: &release, queue, messages };
+    let sample = PeekedMessages { release: &release, queue, messages };
     if context.json() {
         output::print_json(&sample.to_json());
     } else {

@@ -19,7 +19,7 @@ use crate::ui::page::{Page, Table};
 pub(super) const EXCERPT: u64 = 40;
 
 /// The first messages of a queue.
-pub(super) struct Sample<'a> {
+pub(super) struct PeekedMessages<'a> {
     pub(super) release: &'a Release,
     pub(super) queue: LiveQueue,
     pub(super) messages: Vec<Message>,
@@ -32,7 +32,7 @@ struct DeadLetters<'a> {
     count: usize,
 }
 
-impl Sample<'_> {
+impl PeekedMessages<'_> {
     pub(super) fn to_json(&self) -> Value {
         json!({
             "apiVersion": "mqctl/v1",

@@ -104,9 +104,9 @@ fn is_plain(path: &Path) -> bool {
 
 /// The content of an archive, by relative path.
 #[derive(Clone, Default)]
-pub(crate) struct Files(BTreeMap<PathBuf, Vec<u8>>);
+pub(crate) struct AttachedFiles(BTreeMap<PathBuf, Vec<u8>>);
 
-impl Files {
+impl AttachedFiles {
     pub(super) fn unpack(archive: &[u8]) -> Result<Self> {
         let mut archive = tar::Archive::new(GzDecoder::new(archive).take(LARGEST_CONTENT));
 
@@ -164,7 +164,7 @@ impl Files {
     }
 }
 
-impl fmt::Debug for Files {
+impl fmt::Debug for AttachedFiles {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_list().entries(self.0.keys()).finish()
     }
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn unpacks_only_regular_files_inside_the_folder() {
-        let unpack = |name, kind| Files::unpack(&archive_with(name, kind));
+        let unpack = |name, kind| AttachedFiles::unpack(&archive_with(name, kind));
         assert_eq!(unpack("chart/a", tar::EntryType::Regular).unwrap().chart(), Some("chart"));
 
         assert!(unpack("chart/a", tar::EntryType::Symlink).is_err());

@@ -20,7 +20,7 @@ use crate::profile::Release;
 use crate::system::digest;
 use crate::system::secret::{Secret, SecretKind};
 use crate::system::units::is_dns_name;
-use files::Files;
+use files::AttachedFiles;
 
 pub(crate) mod collect;
 pub(crate) mod files;
@@ -88,10 +88,10 @@ impl Attachments {
         secret.validation_error(kind).is_none().then_some(secret)
     }
 
-    pub(crate) fn files(&self) -> Result<Files> {
+    pub(crate) fn files(&self) -> Result<AttachedFiles> {
         match &self.files {
-            Some(archive) => Files::unpack(&STANDARD.decode(archive)?),
-            None => Ok(Files::default()),
+            Some(archive) => AttachedFiles::unpack(&STANDARD.decode(archive)?),
+            None => Ok(AttachedFiles::default()),
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::live::Live;
 use crate::live::refusals::refusal;
 use crate::operations::backup::archive::{ASSUMED_RATE, Mount};
 use crate::operations::backup::attachments::collect::Collected;
-use crate::operations::backup::delays::{self, Flow, Holds};
+use crate::operations::backup::delays::{self, DelayFlow, Holds};
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, origin_file};
 use crate::operations::backup::retention::Retention;
@@ -59,7 +59,7 @@ pub(super) fn reason_for_cold(volumes: &Volumes<'_>, manifest: &Manifest) -> Opt
 }
 
 fn moving_messages(manifest: &Manifest) -> Option<String> {
-    let Flow { source, target } = *delays::between_copies(manifest).first()?;
+    let DelayFlow { source, target } = *delays::between_copies(manifest).first()?;
     Some(format!(
         "messages expire from {} into {}, which a rolling backup copies at different moments",
         source.id, target.id

@@ -16,7 +16,7 @@ use crate::kube::target::Target;
 use crate::live::state::backup::BackupNote;
 use crate::operations::backup::archive::{self, Mount};
 use crate::operations::backup::counts::{self, STOPPING_SECONDS};
-use crate::operations::backup::delays::{self, Flow};
+use crate::operations::backup::delays::{self, DelayFlow};
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::{Backup, Entry, MANIFEST, Repository};
 use crate::rabbitmq::message_counts::{Census, CountedQueue};
@@ -100,7 +100,7 @@ impl Results {
         // backup still counts it, so that a restore reports it.
         let first = self.counts.first().map(|(_, census)| census.queues.clone());
         let at_start = Manifest { queues: first.unwrap_or_default(), ..manifest.clone() };
-        for Flow { source, target } in delays::between_copies(&at_start) {
+        for DelayFlow { source, target } in delays::between_copies(&at_start) {
             let earlier = at_copy(source, manifest.deciding_copy(target));
             if manifest.deciding_copy(target) > manifest.deciding_copy(source)
                 && let (Some(earlier), Some(copied)) = (earlier, queues.get_mut(&source.id))

@@ -20,7 +20,7 @@ use crate::kube::objects::Kind;
 use crate::kube::op::Op;
 use crate::kube::{helper_pod, kubectl};
 use crate::live::observe::require_permissions_for;
-use crate::live::preview::quota::{Quotas, Volume};
+use crate::live::preview::quota::{Quotas, RequestedVolume};
 use crate::live::refusals::{refusal, require_running_set};
 use crate::live::state::{ClusterState, Existence, VolumeClaim};
 use crate::operations::brokers::login::log_in;
@@ -169,9 +169,10 @@ fn new_plan(context: &Context, release: &Release, state: &ClusterState, steps: V
 /// The old volumes stay, and each volume has two claims while it gets another name.
 fn require_quota(context: &Context, release: &Release, claims: &[&VolumeClaim]) -> Result<()> {
     let quotas = Quotas::fetch(&context.tools, &release.target)?;
-    let new: Vec<Volume> = claims.iter().map(|claim| Volume::instead_of(claim, release)).collect();
+    let new: Vec<RequestedVolume> =
+        claims.iter().map(|claim| RequestedVolume::instead_of(claim, release)).collect();
 
-    for renamed in claims.iter().map(|claim| Volume::of(claim)).chain(new.clone()) {
+    for renamed in claims.iter().map(|claim| RequestedVolume::of(claim)).chain(new.clone()) {
         quotas.require_room(&[&new[..], &[renamed]].concat(), &[])?;
     }
     Ok(())

@@ -13,7 +13,7 @@ use crate::kube::objects::pod::Pod;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
-use crate::operations::backup::counts::Comparison;
+use crate::operations::backup::counts::CountComparison;
 use crate::operations::backup::manifest::Manifest;
 use crate::operations::backup::repository::Backup;
 use crate::rabbitmq::backup;
@@ -114,7 +114,7 @@ impl Task for MarkVerified {
 
     fn run(&self, run: &mut Execution<'_>) -> Result<()> {
         // The repository may be read-only for this user.
-        if !run.report.output::<Comparison>().has_losses()
+        if !run.report.output::<CountComparison>().has_losses()
             && let Err(error) = self.0.mark_verified(Timestamp(run.context.now().as_second()))
         {
             run.progress.message(&format!("the result is not recorded: {error:#}"));

@@ -16,7 +16,7 @@ use crate::helm::HelmRelease;
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
 use crate::kube::objects::pod::PodSpec;
 use crate::live::state::{BrokerPod, PodState};
-use crate::operations::brokers::roll::{Reason, Roll};
+use crate::operations::brokers::roll::{Roll, RollReason};
 use crate::operations::deploy::release_change::ReleaseChange;
 use crate::operations::deploy::rollout;
 use crate::profile::Release;
@@ -126,7 +126,7 @@ pub(crate) fn restart_pods(
 ) -> Result<Vec<Step>, Failure> {
     let Release { profile, names, .. } = change.release;
     let pods: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
-    let reason = Reason::NewConfiguration { brokers: profile.replicas };
+    let reason = RollReason::NewConfiguration { brokers: profile.replicas };
     let roll = Roll::new(change.state, reason, &pods)?;
 
     let effect = if profile.replicas == 1 {

@@ -6,7 +6,7 @@ use crate::engine::Step;
 use crate::error::Failure;
 use crate::kube::kubectl;
 use crate::operations::definitions::backup::backup_step;
-use crate::operations::deploy::release_change::{Operation, ReleaseChange};
+use crate::operations::deploy::release_change::{DeployCommand, ReleaseChange};
 use crate::operations::deploy::{object_changes, upgrade_path};
 use crate::system::units;
 
@@ -19,7 +19,8 @@ pub(crate) fn before_helm(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failu
 }
 
 pub(crate) fn back_up_before_restart(change: &ReleaseChange<'_>) -> Option<Step> {
-    if change.operation == Operation::Install || distribution::tolerates_missing_brokers(change) {
+    if change.operation == DeployCommand::Install || distribution::tolerates_missing_brokers(change)
+    {
         return None;
     }
     if !change.restarts() && reconfigure::outdated_pods(change, true).is_empty() {

@@ -24,12 +24,12 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// Counts queues and messages before the plan changes anything. If the broker does not answer, the
 /// recovery continues without the numbers.
 #[derive(Debug)]
-pub(crate) struct CountMessages {
+pub(crate) struct CountQueueMessages {
     /// The pod of a broker that serves clients.
     pub(crate) pod: String,
 }
 
-impl Task for CountMessages {
+impl Task for CountQueueMessages {
     fn ops(&self, _: &Target, _: &ResourceNames) -> Vec<Op> {
         Vec::new()
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::brokers;
 use super::check::WaitForQueueLeaders;
 use super::repair::{RepairQueues, VerifyQueues};
-use crate::diagnosis::health::queue_faults::{self, Cause, QueueFault};
+use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault};
 use crate::engine::health::VerifyHealth;
 use crate::engine::{Condition, ExpectedHealth, Impact, Loss, Plan, Step};
 use crate::error::code::ErrorCode;
@@ -223,7 +223,7 @@ impl QueueCheck {
         };
 
         let needs_lost_broker =
-            faults.iter().any(|fault| !fault.can_run() && fault.has(Cause::BrokerLost));
+            faults.iter().any(|fault| !fault.can_run() && fault.has(FaultCause::BrokerLost));
         let hint = if needs_lost_broker {
             text![
                 "if the volume of a lost broker exists, raise `replicas` in the profile, then: ",
@@ -257,18 +257,22 @@ fn repairs_of<'a>(fault: &QueueFault<'a>) -> Vec<(Repair, &'a str)> {
 
     for &(broker, cause) in &fault.absent {
         let needed: &[Repair] = match cause {
-            Cause::ProcessStopped | Cause::VhostStopped if queue.kind == QueueType::Classic => {
+            FaultCause::ProcessStopped | FaultCause::VhostStopped
+                if queue.kind == QueueType::Classic =>
+            {
                 &[Repair::Start]
             }
-            Cause::ProcessStopped | Cause::VhostStopped => &[Repair::Start, Repair::Replace],
-            Cause::RaftStopped => &[Repair::RestartBroker],
-            Cause::BrokerLost => &[Repair::Delete],
-            Cause::BrokerDown => &[],
+            FaultCause::ProcessStopped | FaultCause::VhostStopped => {
+                &[Repair::Start, Repair::Replace]
+            }
+            FaultCause::RaftStopped => &[Repair::RestartBroker],
+            FaultCause::BrokerLost => &[Repair::Delete],
+            FaultCause::BrokerDown => &[],
         };
         repairs.extend(needed.iter().map(|repair| (*repair, broker)));
     }
 
-    if let [(broker, Cause::ProcessStopped)] = fault.absent[..]
+    if let [(broker, FaultCause::ProcessStopped)] = fault.absent[..]
         && queue.members.len() == 1
     {
         repairs.push((Repair::Empty, broker));
@@ -287,7 +291,7 @@ fn loss_of_emptying(
     faults: &[QueueFault<'_>],
 ) -> String {
     let queues = if repair == Repair::EmptyVhosts {
-        let stopped = (broker, Cause::VhostStopped);
+        let stopped = (broker, FaultCause::VhostStopped);
         let in_vhosts = faults.iter().filter(|fault| fault.absent.contains(&stopped));
         &in_vhosts.map(|fault| format!("`{}`", fault.queue)).collect()
     } else {
