@@ -4,9 +4,7 @@
 //! change at any time. A command runs in this order: parse → load → observe → plan (pure) → show →
 //! consent → execute → report.
 //!
-//! A module imports only from the layers below it: `app`, `commands`, `operations`, `engine`,
-//! `release`, `context`, `profile`, `chart`, `rabbitmq`, `helm`, `kube`, `system`, `ui`, `error`,
-//! `text`.
+//! `CONTRIBUTING.md` has a map of the modules. Each imports only from the layers below it.
 
 use crate::context::Context;
 use crate::engine::outdated::plan_again_if_outdated;

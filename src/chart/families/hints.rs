@@ -28,7 +28,7 @@ pub(crate) struct HintValues {
     pub(crate) fixes: LintFixes,
 }
 
-/// The values that fix the warnings of `release::lint`, as YAML for the braces of `values: {…}`.
+/// The values that fix the warnings of `diagnosis::lint`, as YAML for the braces of `values: {…}`.
 /// `#` stands for the number that a rule computes.
 #[derive(Debug)]
 pub(crate) struct LintFixes {

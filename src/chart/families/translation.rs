@@ -1,4 +1,4 @@
-//! The part of a family's table from which `profile::translate` learns what the values of the
+//! The part of a family's table from which `mqctl migrate` learns what the values of the
 //! family mean for the built-in chart.
 
 #[derive(Debug)]

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use base64::Engine as _;
 
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};

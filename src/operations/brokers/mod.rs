@@ -1,6 +1,6 @@
 //! What commands do to brokers. Each operation is implemented once and contains its own guards, so
 //! a command can't forget them. The kubectl calls that scale or delete brokers are private to this
-//! module, and every operation needs a [`Live`](crate::release::live::Live) release, so it never
+//! module, and every operation needs a [`Live`](crate::live::Live) release, so it never
 //! takes the number of brokers from a profile.
 //!
 //! | hazard | guard |

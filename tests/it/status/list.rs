@@ -27,6 +27,16 @@ fn with_release() -> World {
 }
 
 #[test]
+fn shows_a_profile_that_is_not_installed() {
+    let world = World::new();
+
+    let run = world.run(&["list"]).assert_exit(0);
+
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"");
+}
+
+#[test]
 fn lists_all_releases() {
     let world = with_release();
     world.object(
