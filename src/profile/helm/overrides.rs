@@ -50,7 +50,15 @@ pub(crate) fn table(overrides: &[Override]) -> Table {
     let mut rows = Vec::new();
     for entry in overrides {
         let mut why = entry.why.to_owned();
-        for (path, value) in entry.settings() {
+        let settings = entry.settings();
+
+        // A probe's command is too long for a row. `mqctl inspect` prints all values in full.
+        if settings.iter().any(|(_, value)| value.is_array()) {
+            rows.push([entry.path.join("."), why]);
+            continue;
+        }
+
+        for (path, value) in settings {
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             rows.push([format!("{path}: {value}"), mem::take(&mut why)]);
         }

@@ -65,7 +65,11 @@ fn states(world: &World) -> Vec<Value> {
 
 fn many_releases(world: &World) {
     create_stopped_releases(world, 50);
-    assert_eq!(states(world), vec![json!("installed"); 50]);
+
+    // The release of the test's own profile comes last.
+    let mut expected = vec!["installed"; 50];
+    expected.push("notInstalled");
+    assert_eq!(states(world), expected);
 }
 
 /// Creates the objects of releases without pods. Each has the three volume claims that stopped

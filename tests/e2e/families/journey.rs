@@ -75,7 +75,6 @@ fn first_plan(family: Family) -> &'static [&'static str] {
             "env[ERLANG_COOKIE].valueFrom",
             "startupProbe.failureThreshold: 75",
         ],
-        Family::Custom => unreachable!("it has no profile"),
     }
 }
 

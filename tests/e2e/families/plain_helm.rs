@@ -46,9 +46,6 @@ pub(crate) fn values(world: &World, family: Family) -> Value {
             "image": image, "replicaCount": brokers, "storage": {"requestedSize": size},
             "k8sPeerDiscoveryPlugin": {"enabled": true},
         }),
-        Family::Custom => {
-            json!({"image": format!("{repository}:{tag}"), "nodes": brokers, "disk": {"size": size}})
-        }
     };
     merge(&mut values, more);
     values
@@ -68,9 +65,6 @@ fn secrets(family: Family) -> String {
         ]
         .map(|set| format!("authentication.{set}"))
         .join(","),
-        Family::Custom => {
-            format!("login.name=user,login.password={PASSWORD},login.cookie={COOKIE}")
-        }
     }
 }
 

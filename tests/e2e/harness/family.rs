@@ -22,8 +22,6 @@ pub(crate) enum Family {
     Bitnami8,
     CloudPirates,
     Groundhog2k,
-    /// A chart of no known family. Only discovery can work with it.
-    Custom,
 }
 
 impl Family {
@@ -33,7 +31,6 @@ impl Family {
             Self::Bitnami | Self::Bitnami8 => "bitnami",
             Self::CloudPirates => "cloudpirates",
             Self::Groundhog2k => "groundhog2k",
-            Self::Custom => "custom",
         }
     }
 
@@ -49,7 +46,7 @@ impl Family {
 
     /// Returns the folder of the public chart, if the suite runs that.
     fn public_chart(self) -> Option<String> {
-        let has_one = !matches!(self, Self::Bitnami8 | Self::Custom);
+        let has_one = self != Self::Bitnami8;
         public_charts().filter(|_| has_one).map(|folder| format!("{folder}/{}", self.word()))
     }
 
@@ -130,7 +127,6 @@ impl Family {
                     json!({"initialDelaySeconds": 15, "periodSeconds": 10, "timeoutSeconds": 20});
                 values["terminationGracePeriodSeconds"] = json!(40);
             }
-            Self::Custom => return custom_values(),
         }
         if self == Self::Bitnami {
             // With its own settings for a probe, a profile would keep the one that logs in.
@@ -159,19 +155,11 @@ impl Family {
                 values["initContainer"] = json!({"image": {"tag": "1.37.0"}});
             }
             Self::Groundhog2k => values["initImage"] = json!({"tag": "stable"}),
-            Self::Bitnami | Self::Bitnami8 | Self::Custom => {}
+            Self::Bitnami | Self::Bitnami8 => {}
         }
     }
 }
 
 fn listed<const N: usize>(variables: [(&str, &str); N]) -> Value {
     variables.map(|(name, value)| json!({"name": name, "value": value})).into_iter().collect()
-}
-
-pub(crate) fn custom_values() -> Value {
-    json!({
-        "name": NAME, "asks": "login", "env": SMALL.into_iter().collect::<std::collections::BTreeMap<_, _>>(),
-        "readinessProbe": {"initialDelaySeconds": 15, "periodSeconds": 15},
-        "resources": {"requests": {"cpu": "50m", "memory": "256Mi"}},
-    })
 }

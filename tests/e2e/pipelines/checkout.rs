@@ -2,12 +2,9 @@
 
 use std::fs;
 
-use serde_json::json;
-
 use crate::drill::advice::shell;
 use crate::harness::amqp::Broker;
 use crate::harness::environment::{Helm, KHEPRI, cluster_script};
-use crate::harness::outage::BOOT;
 use crate::harness::runner::Test;
 use crate::harness::setup::Setup;
 use crate::harness::world::{NAME, World};

@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::harness::environment::{Helm, KHEPRI};
@@ -40,11 +38,6 @@ pub(super) fn tests() -> Vec<Test> {
             .test("missing Secret, bitnami", missing_secret)
             .long(),
     ]
-}
-
-/// Returns a world with Bitnami's chart.
-fn on_other_chart(what: &str, helm: Helm, replicas: u32) -> World {
-    Setup::family(Family::Bitnami, helm, replicas).world(what)
 }
 
 fn policy_and_killed_helm(world: &mut World) {

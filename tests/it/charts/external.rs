@@ -72,7 +72,7 @@ fn passes_values_under_the_keys_of_each_chart() {
     assert_snapshot!(values_of("stable"), @r#"{"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"livenessProbe":{"initialDelaySeconds":600},"persistence":{"size":"8Gi"},"rabbitmq":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"replicas":3}"#);
     assert_snapshot!(values_of("cloudpirates"), @r#"{"auth":{"existingSecret":"prodmq-mqctl-credentials","username":"user"},"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"livenessProbe":{"initialDelaySeconds":600},"peerDiscoveryK8sPlugin":{"enabled":true},"persistence":{"size":"8Gi"},"replicaCount":3}"#);
     assert_snapshot!(values_of("groundhog2k"), @r#"{"authentication":{"erlangCookie":{"secretKey":"erlang-cookie"},"existingSecret":"prodmq-mqctl-credentials","password":{"secretKey":"password"},"user":{"secretKey":"username"}},"fullnameOverride":"prodmq","image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"k8sPeerDiscoveryPlugin":{"enabled":true},"podManagementPolicy":"Parallel","replicaCount":3,"startupProbe":{"failureThreshold":75},"storage":{"requestedSize":"8Gi"},"terminationGracePeriodSeconds":120}"#);
-    assert_snapshot!(values_of("bitnami"), @r#"{"auth":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"fullnameOverride":"prodmq","global":{"security":{"allowInsecureImages":true}},"image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"livenessProbe":{"initialDelaySeconds":600},"persistence":{"size":"8Gi"},"podManagementPolicy":"Parallel","replicaCount":3,"resources":{"limits":{"ephemeral-storage":"2Gi","memory":"1Gi"},"requests":{"cpu":"250m","ephemeral-storage":"50Mi","memory":"512Mi"}}}"#);
+    assert_snapshot!(values_of("bitnami"), @r#"{"auth":{"existingErlangSecret":"prodmq-mqctl-credentials","existingPasswordSecret":"prodmq-mqctl-credentials","username":"user"},"customLivenessProbe":{"exec":{"command":["rabbitmq-diagnostics","-q","ping"]},"failureThreshold":6,"initialDelaySeconds":120,"periodSeconds":30,"timeoutSeconds":20},"customReadinessProbe":{"exec":{"command":["sh","-c","rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"]},"initialDelaySeconds":10,"periodSeconds":30,"timeoutSeconds":20},"fullnameOverride":"prodmq","global":{"security":{"allowInsecureImages":true}},"image":{"registry":"docker.io","repository":"library/rabbitmq","tag":"4.3.6-management"},"persistence":{"size":"8Gi"},"podManagementPolicy":"Parallel","replicaCount":3,"resources":{"limits":{"ephemeral-storage":"2Gi","memory":"1Gi"},"requests":{"cpu":"250m","ephemeral-storage":"50Mi","memory":"512Mi"}}}"#);
 }
 
 #[test]
@@ -106,47 +106,63 @@ fn shows_how_a_profile_maps_to_another_chart() {
     $ mqctl inspect prodmq   [exit 65]
     stdout | test / rabbitmq / prodmq
     stdout | 
-    stdout | field                                  value                             from                        passed as
-    stdout | release                                prodmq                            derived: file's name        release
-    stdout | namespace                              rabbitmq                          line 2                      --namespace
-    stdout | context                                test                              derived: kubeconfig         --kube-context
-    stdout | protected                              false                             default                     not passed
-    stdout | chart.ref                              profiles/../charts/bitnami-like   line 3                      chart
-    stdout | chart.version                          16.0.16                           derived: chart              not passed
-    stdout | chart.dialect                          bitnami                           derived: chart              not passed
-    stdout | image.repository                       rabbitmq                          line 4                      values
-    stdout | image.tag                              4.3.6-management                  line 4                      values
-    stdout | replicas                               3                                 default                     values
-    stdout | storage.class                          (the cluster's default)           default                     values
-    stdout | storage.size                           8Gi                               default                     values
-    stdout | credentials.username                   user                              default                     values
-    stdout | credentials.password                   -                                 Secret, or generated        not passed: Secret
-    stdout | credentials.erlangCookie               -                                 Secret, or generated        not passed: Secret
-    stdout | timeouts.install                       10m                               default                     --timeout
-    stdout | timeouts.boot                          10m                               default                     not passed
-    stdout | expose                                 -                                 default                     not passed
-    stdout | definitions                            -                                 default                     not passed: broker
-    stdout | values.fullnameOverride                prodmq                            line 5                      values
-    stdout | image.registry                         docker.io                         derived: image.repository   values
-    stdout | auth.existingPasswordSecret            prodmq-mqctl-credentials          derived: release            values
-    stdout | auth.existingErlangSecret              prodmq-mqctl-credentials          derived: release            values
-    stdout | global.security.allowInsecureImages    true                              derived: image.repository   values
-    stdout | podManagementPolicy                    Parallel                          mqctl, see below            values
-    stdout | livenessProbe.initialDelaySeconds      600                               mqctl, see below            values
-    stdout | resources.limits.ephemeral-storage     2Gi                               mqctl, see below            values
-    stdout | resources.limits.memory                1Gi                               mqctl, see below            values
-    stdout | resources.requests.cpu                 250m                              mqctl, see below            values
-    stdout | resources.requests.ephemeral-storage   50Mi                              mqctl, see below            values
-    stdout | resources.requests.memory              512Mi                             mqctl, see below            values
+    stdout | field                                      value                              from                        passed as
+    stdout | release                                    prodmq                             derived: file's name        release
+    stdout | namespace                                  rabbitmq                           line 2                      --namespace
+    stdout | context                                    test                               derived: kubeconfig         --kube-context
+    stdout | protected                                  false                              default                     not passed
+    stdout | chart.ref                                  profiles/../charts/bitnami-like    line 3                      chart
+    stdout | chart.version                              16.0.16                            derived: chart              not passed
+    stdout | chart.dialect                              bitnami                            derived: chart              not passed
+    stdout | image.repository                           rabbitmq                           line 4                      values
+    stdout | image.tag                                  4.3.6-management                   line 4                      values
+    stdout | replicas                                   3                                  default                     values
+    stdout | storage.class                              (the cluster's default)            default                     values
+    stdout | storage.size                               8Gi                                default                     values
+    stdout | credentials.username                       user                               default                     values
+    stdout | credentials.password                       -                                  Secret, or generated        not passed: Secret
+    stdout | credentials.erlangCookie                   -                                  Secret, or generated        not passed: Secret
+    stdout | timeouts.install                           10m                                default                     --timeout
+    stdout | timeouts.boot                              10m                                default                     not passed
+    stdout | expose                                     -                                  default                     not passed
+    stdout | definitions                                -                                  default                     not passed: broker
+    stdout | values.fullnameOverride                    prodmq                             line 5                      values
+    stdout | image.registry                             docker.io                          derived: image.repository   values
+    stdout | auth.existingPasswordSecret                prodmq-mqctl-credentials           derived: release            values
+    stdout | auth.existingErlangSecret                  prodmq-mqctl-credentials           derived: release            values
+    stdout | global.security.allowInsecureImages        true                               derived: image.repository   values
+    stdout | podManagementPolicy                        Parallel                           mqctl, see below            values
+    stdout | customLivenessProbe.exec.command           ["rabbitmq-diagnostics","-q","p…   mqctl, see below            values
+    stdout | customLivenessProbe.failureThreshold       6                                  mqctl, see below            values
+    stdout | customLivenessProbe.initialDelaySeconds    120                                mqctl, see below            values
+    stdout | customLivenessProbe.periodSeconds          30                                 mqctl, see below            values
+    stdout | customLivenessProbe.timeoutSeconds         20                                 mqctl, see below            values
+    stdout | customReadinessProbe.exec.command          ["sh","-c","rabbitmq-diagnostic…   mqctl, see below            values
+    stdout | customReadinessProbe.initialDelaySeconds   10                                 mqctl, see below            values
+    stdout | customReadinessProbe.periodSeconds         30                                 mqctl, see below            values
+    stdout | customReadinessProbe.timeoutSeconds        20                                 mqctl, see below            values
+    stdout | resources.limits.ephemeral-storage         2Gi                                mqctl, see below            values
+    stdout | resources.limits.memory                    1Gi                                mqctl, see below            values
+    stdout | resources.requests.cpu                     250m                               mqctl, see below            values
+    stdout | resources.requests.ephemeral-storage       50Mi                               mqctl, see below            values
+    stdout | resources.requests.memory                  512Mi                              mqctl, see below            values
     stdout | 
     stdout | profile   profiles/prodmq.yaml
     stdout | chart     bitnami rabbitmq-16.0.16
     stdout | image     rabbitmq:4.3.6-management
     stdout | 
     stdout | chart defaults that mqctl overrides, unless `values:` sets them
-    stdout | podManagementPolicy: Parallel                pods that start in order wait for each other for ever after a full shutdown
-    stdout | livenessProbe.initialDelaySeconds: 600       a broker may wait 300 s for its peers, but the default probe kills it after 270 s
-    stdout | resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory, and throttles its CPU
+    stdout | podManagementPolicy: Parallel                                                                                                          pods that start in order wait for each other for ever after a full shutdown
+    stdout | customLivenessProbe.exec.command: ["rabbitmq-diagnostics","-q","ping"]                                                                 the default probe logs in, so it kills the brokers after a password change
+    stdout | customLivenessProbe.failureThreshold: 6
+    stdout | customLivenessProbe.initialDelaySeconds: 120
+    stdout | customLivenessProbe.periodSeconds: 30
+    stdout | customLivenessProbe.timeoutSeconds: 20
+    stdout | customReadinessProbe.exec.command: ["sh","-c","rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"]   the default probe logs in, so no pod is ready after a password change
+    stdout | customReadinessProbe.initialDelaySeconds: 10
+    stdout | customReadinessProbe.periodSeconds: 30
+    stdout | customReadinessProbe.timeoutSeconds: 20
+    stdout | resources.limits.ephemeral-storage: 2Gi                                                                                                the default preset limits a broker to 384Mi of memory, and throttles its CPU
     stdout | resources.limits.memory: 1Gi
     stdout | resources.requests.cpu: 250m
     stdout | resources.requests.ephemeral-storage: 50Mi
@@ -167,6 +183,31 @@ fn shows_how_a_profile_maps_to_another_chart() {
       <     "existingPasswordSecret": "prodmq-mqctl-credentials",
       <     "username": "user"
       <   },
+      <   "customLivenessProbe": {
+      <     "exec": {
+      <       "command": [
+      <         "rabbitmq-diagnostics",
+      <         "-q",
+      <         "ping"
+      <       ]
+      <     },
+      <     "failureThreshold": 6,
+      <     "initialDelaySeconds": 120,
+      <     "periodSeconds": 30,
+      <     "timeoutSeconds": 20
+      <   },
+      <   "customReadinessProbe": {
+      <     "exec": {
+      <       "command": [
+      <         "sh",
+      <         "-c",
+      <         "rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"
+      <       ]
+      <     },
+      <     "initialDelaySeconds": 10,
+      <     "periodSeconds": 30,
+      <     "timeoutSeconds": 20
+      <   },
       <   "fullnameOverride": "prodmq",
       <   "global": {
       <     "security": {
@@ -177,9 +218,6 @@ fn shows_how_a_profile_maps_to_another_chart() {
       <     "registry": "docker.io",
       <     "repository": "library/rabbitmq",
       <     "tag": "4.3.6-management"
-      <   },
-      <   "livenessProbe": {
-      <     "initialDelaySeconds": 600
       <   },
       <   "persistence": {
       <     "size": "8Gi"

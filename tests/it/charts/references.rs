@@ -301,10 +301,10 @@ fn inspect_marks_values_that_need_the_chart() {
         .lines()
         .filter(|line| line.contains("chart.") || line.contains("objects,"))
         .collect();
-    assert_snapshot!(page.join("\n"), @"
-    chart.ref                              bitnami/rabbitmq           line 3                      chart
-    chart.version                          16.0.16                    line 3                      --version
-    chart.dialect                          bitnami                    derived: chart              not passed
+    assert_snapshot!(page.join("\n"), @r"
+    chart.ref                                  bitnami/rabbitmq                   line 3                      chart
+    chart.version                              16.0.16                            line 3                      --version
+    chart.dialect                              bitnami                            derived: chart              not passed
     objects, from mqctl's own list of names: no chart `bitnami/rabbitmq` 16.0.16: helm: repo bitnami not found
     ");
     let world = with("ref: acme/rabbitmq, version: 16.0.16", World::new());

@@ -124,12 +124,11 @@ fn plugin(args: &[&str]) -> Transcript {
 fn plugin_is_called_kubectl_mq() {
     let page = plugin(&["delete", "--help"]).assert_exit(0).stdout;
     let told = |line: &&str| line.contains("mqctl") || line.contains("kubectl mq");
-    assert_snapshot!(page.lines().filter(told).collect::<Vec<_>>().join("\n"), @"
+    assert_snapshot!(page.lines().filter(told).collect::<Vec<_>>().join("\n"), @r"
     credentials, the Service for external clients and the profile are kept. `kubectl mq install` brings
     release name, typed or as --confirm RELEASE. mqctl saves the definitions first. The profile and its
     secrets file are kept. The Secrets that mqctl has written for applications are deleted.
     Usage: kubectl mq delete [OPTIONS] [NAME]
-              mqctl keeps a copy of the record. At a terminal, the plan contains this step without the
     Global flags: -n, --context, -o, --dry-run, --yes; all: kubectl mq help flags
       kubectl mq delete prodmq                              keep the data
       kubectl mq delete prodmq --purge                      delete the data too

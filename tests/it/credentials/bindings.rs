@@ -191,7 +191,7 @@ fn deletes_a_binding_only_with_the_name_of_the_release() {
     refused(&world.run(&UPGRADE), 64);
 
     let purge = world.run(&PURGE).assert_exit(0);
-    assert!(purge.output().contains("  secret/prodmq-mqctl-users"), "{purge}");
+    assert!(purge.output().contains(" secret/prodmq-mqctl-users"), "{purge}");
     assert_eq!(data(&world, "orders-mq"), Value::Null);
 }
 

@@ -4,7 +4,7 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::charts::external::{release, speak};
-use crate::harness::objects::{self, PASSWORD, PODS};
+use crate::harness::objects::{self, COOKIE, PASSWORD};
 use crate::harness::world::{SECRETS_FILE, World};
 use crate::recover::stateful_set;
 
@@ -37,7 +37,11 @@ fn refuses_a_new_password_until_an_upgrade_replaces_the_probes() {
     let world = running("bitnami", "16.0.16", "");
     let run = world.run(&ROTATE).assert_exit(78);
     run.assert_unchanged();
-    assert_snapshot!(run.stderr, @"");
+    assert_snapshot!(run.stderr, @r"
+    error: the probes of `prodmq` may log in with the password, so changing it would make every pod unready; nothing was changed
+    hint: mqctl upgrade prodmq   # replaces these probes; then the same command again
+    hint: mqctl delete prodmq && mqctl credentials rotate prodmq && mqctl install prodmq   # changes it during a downtime, and keeps the volumes
+    ");
 
     // A pod that the rollout hasn't reached yet still has the old probe.
     world.object("statefulset.prodmq", &probed_by("rabbitmq-diagnostics -q ping"));
@@ -52,7 +56,7 @@ fn refuses_a_new_password_until_an_upgrade_replaces_the_probes() {
 
 #[test]
 fn does_not_suggest_an_upgrade_that_keeps_the_probes() {
-    let tuned = running("bitnami", "16.0.16", "values: {readinessProbe: {periodSeconds: 5}}\n");
+    let tuned = running("bitnami", "16.0.16", ", readinessProbe: {periodSeconds: 5}");
     for world in [tuned, running("stable", "6.18.2", "")] {
         let run = world.run(&ROTATE).assert_exit(78);
         assert!(!run.stderr.contains("mqctl upgrade"), "{run}");
@@ -76,10 +80,7 @@ fn recognizes_probes_that_do_not_log_in() {
 #[test]
 fn adopt_refuses_a_new_password_too() {
     let world = running("stable", "6.18.2", "");
-    for pod in PODS {
-        let answer = crate::doctor::probe(pod, true).replace("\"login\":true", "\"login\":false");
-        world.write(&format!("cluster/answer.{pod}"), &answer);
-    }
+    world.object("runs-with", &objects::broker_credentials(Some(COOKIE), "unknown", PASSWORD));
 
     let run = world.run(&["credentials", "adopt", "prodmq", "--new-password", "--yes"]);
 
@@ -102,7 +103,7 @@ fn changes_the_password_during_a_downtime() {
 
     // No pod becomes ready until its broker has the password, so that must come first.
     let at = |words: &str| last.find(words).unwrap_or_else(|| panic!("no {words}: {last}"));
-    assert!(at("have the new password") < at("brokers booted"), "{last}");
+    assert!(at("have the new password") < at("prodmq-0 ready"), "{last}");
     let read = |path: &str| std::fs::read_to_string(world.path(path)).unwrap();
     let secret = read("cluster/secret.prodmq-mqctl-credentials");
     assert!(!secret.contains(&objects::base64(PASSWORD)) && !secret.contains("next-"), "{secret}");

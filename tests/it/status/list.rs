@@ -198,7 +198,10 @@ fn falls_back_to_the_namespaces_of_the_profiles() {
 
 #[test]
 fn a_failed_read_is_not_an_empty_list() {
-    assert!(World::new().run(&["list"]).assert_exit(0).stdout.contains("no RabbitMQ release"));
+    let empty = World::new();
+    empty.remove("work/profiles/prodmq.yaml");
+    assert!(empty.run(&["list"]).assert_exit(0).stdout.contains("no RabbitMQ release"));
+
     for (code, stdout, stderr) in
         [(0, "", ""), (0, "{\"items\":[", ""), (1, "", "Unable to connect to the server")]
     {
@@ -206,7 +209,7 @@ fn a_failed_read_is_not_an_empty_list() {
         world.respond("kubectl *", code, stdout, stderr);
         let run = world.run(&["list"]).assert_exit(69);
         assert!(
-            run.stdout.contains("not read: ") && !run.stdout.contains("no RabbitMQ release"),
+            run.stdout.contains("not read: ") && !run.stdout.contains("not installed"),
             "{run}"
         );
     }
@@ -215,6 +218,7 @@ fn a_failed_read_is_not_an_empty_list() {
 #[test]
 fn watch_shows_a_new_release() {
     let world = with_release();
+    world.remove("work/profiles/prodmq.yaml");
     world.respond_once("kubectl * statefulsets *", r#"{"items":[]}"#);
     let mut child = world.command(&["list", "--watch"]).stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stdout.take().unwrap()).lines();
