@@ -13,6 +13,7 @@ use crate::context::Context;
 use crate::context::globals::Globals;
 use crate::error::exit_code::ExitCode;
 use crate::live::discovery;
+use crate::profile::OmittedName;
 use crate::ui::output;
 use crate::{app, profile};
 
@@ -133,7 +134,13 @@ fn typed_so_far() -> Option<(Context, Option<String>)> {
     let matches =
         app::parser().ignore_errors(true).try_get_matches_from(std::env::args_os().skip(2)).ok()?;
     let globals = Globals::from_arg_matches(&matches).ok()?;
-    let globals = Globals { command: "status".to_owned(), quiet: true, no_input: true, ..globals };
+    let globals = Globals {
+        command: "status".to_owned(),
+        omitted_name: OmittedName::MeansOnlyProfileOrRelease,
+        quiet: true,
+        no_input: true,
+        ..globals
+    };
 
     let name =
         matches.subcommand().and_then(|(_, own)| own.try_get_one::<String>("name").ok()?.cloned());

@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use clap::{Args, Command};
 use clap_mangen::Man;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::app;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::ui::document::Document;
 use crate::ui::output;
 
 /// Print the manual page, or write all pages to a directory
@@ -27,6 +29,17 @@ pub struct ManArgs {
     pub folder: Option<PathBuf>,
 }
 
+/// The result of `man FOLDER`.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Manual<'a> {
+    path: &'a Path,
+    /// False in a dry run.
+    written: bool,
+    pages: Vec<String>,
+}
+
+impl Document for Manual<'_> {}
+
 pub(crate) fn run(args: &ManArgs, context: &Context) -> Result<ExitCode> {
     let Some(folder) = &args.folder else {
         output::print_verbatim(render(&page(app::command()))?.trim_end());
@@ -42,13 +55,7 @@ pub(crate) fn run(args: &ManArgs, context: &Context) -> Result<ExitCode> {
 
     let names: Vec<String> = pages.iter().map(Man::get_filename).collect();
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Manual",
-            "path": folder,
-            "written": is_written,
-            "pages": names,
-        }));
+        output::print_json(Manual { path: folder, written: is_written, pages: names });
     } else {
         let written = if is_written { "written" } else { "would be written" };
         output::print_result(format!(

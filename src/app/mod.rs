@@ -1,14 +1,19 @@
 //! The command line: the list of commands, their help, and the dispatch.
 //!
 //! A new command needs a variant of [`Command`], an arm in `run`, and a place in `OVERVIEW`. If it
-//! can leave a release half changed, it also needs an arm in `operation_of`.
+//! can leave a release half changed, it also needs an arm in `operation_of`. It requires NAME unless
+//! `omitted_name` says otherwise.
 
 use anyhow::Result;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
+use crate::commands::backup::BackupCommand;
+use crate::commands::clients::ClientsCommand;
 use crate::commands::credentials::{self, CredentialsCommand};
+use crate::commands::definitions::DefinitionsCommand;
 use crate::commands::doctor::{self, bundle};
 use crate::commands::export::{self, chart};
+use crate::commands::queues::QueuesCommand;
 use crate::commands::recover::{self, force_boot};
 use crate::commands::{
     abandon, backup, check, clients, connect, ctl, definitions, delete, explain, expose, history,
@@ -19,8 +24,10 @@ use crate::context::Context;
 use crate::context::globals::Globals;
 use crate::context::operation::OperationKind;
 use crate::error::exit_code::ExitCode;
+use crate::profile::OmittedName;
 use crate::text::command_name;
 
+pub use output_schema::output_schema;
 pub use parse::parse;
 pub(crate) use parse::report;
 
@@ -28,6 +35,7 @@ mod completions;
 mod help;
 mod kubectl_plugin;
 mod man;
+mod output_schema;
 mod parse;
 
 /// Run RabbitMQ clusters on Kubernetes
@@ -182,6 +190,39 @@ pub(crate) fn operation_of(command: &Command) -> Option<OperationKind> {
         }) if !args.certificate && args.user.is_none() => OperationKind::rotation_of(args.secret()),
         _ => return None,
     })
+}
+
+/// What the command does if the user leaves out NAME.
+fn omitted_name(command: &Command) -> OmittedName {
+    let is_harmless = match command {
+        Command::Recover(_) | Command::ForceBoot(_) | Command::Restart(_) => {
+            return OmittedName::MeansOnlyRelease;
+        }
+        Command::Bundle(_)
+        | Command::Check(_)
+        | Command::Connect(_)
+        | Command::Doctor(_)
+        | Command::History(_)
+        | Command::Inspect(_)
+        | Command::Install(_)
+        | Command::Logs(_)
+        | Command::Plan(_)
+        | Command::Start(_)
+        | Command::Status(_)
+        | Command::Upgrade(_) => true,
+        Command::Backup(args) => {
+            matches!(args.command, BackupCommand::List(_) | BackupCommand::Verify(_))
+        }
+        Command::Clients(args) => matches!(args.command, ClientsCommand::List(_)),
+        Command::Credentials(args) => matches!(args.command, CredentialsCommand::Show(_)),
+        Command::Definitions(args) => matches!(args.command, DefinitionsCommand::Export(_)),
+        Command::Queues(args) => matches!(
+            args.command,
+            QueuesCommand::List(_) | QueuesCommand::Show(_) | QueuesCommand::Peek(_)
+        ),
+        _ => false,
+    };
+    if is_harmless { OmittedName::MeansOnlyProfileOrRelease } else { OmittedName::Refused }
 }
 
 /// The commands as `mqctl --help` lists them: in groups, each with its summary.

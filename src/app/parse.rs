@@ -29,6 +29,7 @@ pub fn parse() -> Result<Cli, clap::Error> {
 
     let commands = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
     cli.globals.command = commands.map(|(name, _)| name).collect::<Vec<_>>().join(" ");
+    cli.globals.omitted_name = super::omitted_name(&cli.command);
     Ok(cli)
 }
 

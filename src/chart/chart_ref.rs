@@ -1,6 +1,8 @@
 //! Which chart a profile uses: the built-in one or another.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
 
 use super::families::hints::{BUILTIN_HINTS, HintValues};
 use super::families::table::{BUILTIN_SHORTCUTS, NO_SECRET, OWN_SECRET, Path, ShortcutValues};
@@ -127,19 +129,40 @@ impl ChartRef {
     }
 }
 
-pub(crate) fn in_json(chart: &ChartRef, embedded: EmbeddedChart) -> Value {
-    match chart {
-        ChartRef::Builtin => json!({
-            "ref": embedded.reference(),
-            "version": BUILTIN_VERSION,
-            "digest": embedded.digest(),
-        }),
-        ChartRef::External(chart) => json!({
-            "ref": chart.location.name(),
-            "name": chart.name,
-            "version": chart.version,
-            "dialect": chart.family.as_str(),
-        }),
-        ChartRef::Unknown => Value::Null,
+/// Which chart is used.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+pub(crate) enum ChartIdentity<'a> {
+    /// A chart that comes with mqctl, or an exported copy of one.
+    Embedded {
+        r#ref: &'a str,
+        version: &'a str,
+        digest: String,
+    },
+    External {
+        r#ref: String,
+        name: &'a str,
+        version: &'a str,
+        dialect: &'a str,
+    },
+    Unknown,
+}
+
+impl<'a> ChartIdentity<'a> {
+    pub(crate) fn new(chart: &'a ChartRef, embedded: EmbeddedChart) -> Self {
+        match chart {
+            ChartRef::Builtin => Self::Embedded {
+                r#ref: embedded.reference(),
+                version: BUILTIN_VERSION,
+                digest: embedded.digest(),
+            },
+            ChartRef::External(chart) => Self::External {
+                r#ref: chart.location.name(),
+                name: &chart.name,
+                version: &chart.version,
+                dialect: chart.family.as_str(),
+            },
+            ChartRef::Unknown => Self::Unknown,
+        }
     }
 }

@@ -3,8 +3,8 @@
 
 use crate::text::Text;
 
+pub(crate) use chart_ref::ChartIdentity;
 pub use chart_ref::ChartRef;
-pub(crate) use chart_ref::in_json;
 pub use default_values::Contents;
 pub(crate) use default_values::{find_in, is_empty, set};
 pub use embedded::{BUILTIN_VERSION, EmbeddedChart, VALUES_DIGEST, export, extract, require_empty};

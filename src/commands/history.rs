@@ -2,16 +2,21 @@
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use strum::Display;
 
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::kube::target::Target;
 use crate::live::journal::{Entry, Outcome, RecordedChange};
 use crate::live::observe::{StateQuery, require_readable_journal};
 use crate::live::state::Unfinished;
 use crate::live::{Live, discovery};
 use crate::profile::Release;
+use crate::system::timestamp::Timestamp;
 use crate::text::{Style, Text};
+use crate::ui::document::Document;
 use crate::ui::output::{self, format_age};
 use crate::ui::page::{Page, Table};
 
@@ -52,59 +57,90 @@ pub(crate) fn run(args: &HistoryArgs, context: &Context) -> Result<ExitCode> {
     }
     live.expire_stale_lease(context.now());
 
-    let history = History {
-        entries: &live.journal.history,
-        is_locked: live.lease.as_ref().is_some_and(|lease| !lease.is_expired),
-        unfinished: live.unfinished(profile),
-    };
+    let is_locked = live.lease.as_ref().is_some_and(|lease| !lease.is_expired);
+    let entries = &live.journal.history;
+    let entries = (1..)
+        .zip(entries)
+        .map(|(number, entry)| PastCommand::new(entry, is_locked && number == entries.len()));
+
+    let history =
+        History { target, entries: entries.collect(), unfinished: live.unfinished(profile) };
     if context.json() {
-        output::print_json(&history.to_json(&release));
+        output::print_json(history);
     } else {
-        output::print_result(history.page(&release, context.now().as_second()));
+        output::print_result(history.page(context.now().as_second()));
     }
     Ok(ExitCode::Success)
 }
 
-struct History<'a> {
-    entries: &'a [Entry],
-    is_locked: bool,
+/// The result of `history`.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct History<'a> {
+    target: &'a Target,
+    /// The newest comes last.
+    entries: Vec<PastCommand<'a>>,
     unfinished: Option<Unfinished>,
 }
 
-impl History<'_> {
-    /// Each entry with the word for its result.
-    fn results(&self) -> impl Iterator<Item = (&Entry, &'static str)> {
-        (1..).zip(self.entries).map(|(number, entry)| {
-            let result = match entry.outcome {
-                Some(Outcome::Succeeded) => "succeeded",
-                Some(Outcome::Failed) => "failed",
-                Some(Outcome::DataMissing) => "data missing",
-                None if self.is_locked && number == self.entries.len() => "running",
-                Some(Outcome::Interrupted) | None => "interrupted",
-            };
-            (entry, result)
-        })
-    }
+impl Document for History<'_> {}
 
-    fn page(&self, release: &Release, now: i64) -> Page {
-        let mut page = Page::from(release.target.headline());
+#[derive(Serialize, JsonSchema)]
+struct PastCommand<'a> {
+    time: Timestamp,
+    user: &'a str,
+    command: &'a str,
+    result: CommandResult,
+    summary: &'a str,
+    changes: &'a [RecordedChange],
+}
+
+#[derive(Clone, Copy, Display, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+enum CommandResult {
+    Succeeded,
+    Failed,
+    #[serde(rename = "data missing")]
+    #[strum(serialize = "data missing")]
+    DataMissing,
+    Interrupted,
+    Running,
+}
+
+impl<'a> PastCommand<'a> {
+    fn new(entry: &'a Entry, holds_lock: bool) -> Self {
+        let result = match entry.outcome {
+            Some(Outcome::Succeeded) => CommandResult::Succeeded,
+            Some(Outcome::Failed) => CommandResult::Failed,
+            Some(Outcome::DataMissing) => CommandResult::DataMissing,
+            None if holds_lock => CommandResult::Running,
+            Some(Outcome::Interrupted) | None => CommandResult::Interrupted,
+        };
+        let Entry { time, user, command, summary, changes, .. } = entry;
+        Self { time: *time, user, command, result, summary, changes }
+    }
+}
+
+impl History<'_> {
+    fn page(&self, now: i64) -> Page {
+        let mut page = Page::from(self.target.headline());
         page.blank();
 
         let mut rows = vec![["when", "who", "command", "result", "change"].map(Text::from)];
-        for (entry, result) in self.results() {
+        for entry in &self.entries {
             let age = u64::try_from(now - entry.time.0).unwrap_or(0);
-            let result = match entry.outcome {
-                Some(Outcome::Succeeded) => result.into(),
-                _ => Style::Warning.text(result),
+            let result = match entry.result {
+                CommandResult::Succeeded => entry.result.to_string().into(),
+                _ => Style::Warning.text(entry.result.to_string()),
             };
 
             let mut changes = entry.changes.iter().flat_map(describe);
             rows.push([
                 format!("{} ago", format_age(age)).into(),
-                Text::from(&entry.user),
-                Text::from(&entry.command),
+                Text::from(entry.user),
+                Text::from(entry.command),
                 result,
-                changes.next().unwrap_or_else(|| entry.summary.clone()).into(),
+                changes.next().unwrap_or_else(|| entry.summary.to_owned()).into(),
             ]);
             rows.extend(changes.map(|change| ["", "", "", "", &change].map(Text::from)));
         }
@@ -119,28 +155,6 @@ impl History<'_> {
             page.warning(unfinished.text());
         }
         page
-    }
-
-    fn to_json(&self, release: &Release) -> Value {
-        let entries = self.results().map(|(entry, result)| {
-            let Entry { time, user, command, summary, changes, .. } = entry;
-            json!({
-                "time": time,
-                "user": user,
-                "command": command,
-                "result": result,
-                "summary": summary,
-                "changes": changes,
-            })
-        });
-
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "History",
-            "target": release.target,
-            "entries": entries.collect::<Value>(),
-            "unfinished": self.unfinished.as_ref().map(Unfinished::to_json),
-        })
     }
 }
 

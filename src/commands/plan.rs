@@ -35,7 +35,7 @@ pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
     let plan = context.check_plan(&prepared.plan, &prepared.credentials.secrets)?;
 
     if context.json() {
-        output::print_json(&plan.to_json());
+        output::print_json(plan.document());
     } else {
         output::print_result(plan.page());
         if !plan.steps.is_empty() {

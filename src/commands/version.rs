@@ -1,7 +1,8 @@
 //! `mqctl version`
 
 use clap::Args;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::chart::{BUILTIN_VERSION, EmbeddedChart};
 use crate::context::Context;
@@ -9,6 +10,7 @@ use crate::error::exit_code::ExitCode;
 use crate::helm;
 use crate::kube::{kubectl, version};
 use crate::system::process::{CommandOutput, Program};
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Table;
 
@@ -16,6 +18,26 @@ use crate::ui::page::Table;
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  mqctl version -o json     print the versions as JSON")]
 pub struct VersionArgs {}
+
+/// The result of `version`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Version")]
+pub(crate) struct VersionDocument {
+    versions: Versions,
+}
+
+impl Document for VersionDocument {}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct Versions {
+    mqctl: &'static str,
+    /// The built-in chart.
+    chart: &'static str,
+    chart_digest: String,
+    helm: Option<String>,
+    kubectl: Option<String>,
+}
 
 pub(crate) fn run(context: &Context) -> ExitCode {
     let calls = [helm::version(), version::version()];
@@ -27,17 +49,8 @@ pub(crate) fn run(context: &Context) -> ExitCode {
     let mqctl = env!("CARGO_PKG_VERSION");
     let chart_digest = EmbeddedChart::Builtin.digest();
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Version",
-            "versions": {
-                "mqctl": mqctl,
-                "chart": BUILTIN_VERSION,
-                "chartDigest": chart_digest,
-                "helm": helm,
-                "kubectl": kubectl,
-            },
-        }));
+        let versions = Versions { mqctl, chart: BUILTIN_VERSION, chart_digest, helm, kubectl };
+        output::print_json(VersionDocument { versions });
     } else {
         let chart = format!("{BUILTIN_VERSION} ({chart_digest})");
         let helm = helm.as_deref().unwrap_or_else(|| why_unknown(context, &Program::Helm));

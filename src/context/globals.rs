@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::builder::{FalseyValueParser, OsStringValueParser, TypedValueParser};
 use clap::{Arg, Args, ValueEnum};
 
+use crate::profile::OmittedName;
 use crate::system::units;
 use crate::ui::output::Format;
 
@@ -16,6 +17,8 @@ pub struct Globals {
     /// The command that the user has run, such as `credentials show`.
     #[arg(skip)]
     pub command: String,
+    #[arg(skip)]
+    pub omitted_name: OmittedName,
 
     /// Read this profile file (default: search for NAME.yaml)
     ///

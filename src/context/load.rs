@@ -103,7 +103,8 @@ impl Context {
                 path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
             }
             (None, None) => {
-                return Ok(profile::only_profile(&self.search_path(), &self.globals.command)?);
+                let (command, omitted) = (&self.globals.command, self.globals.omitted_name);
+                return Ok(profile::only_profile(&self.search_path(), command, omitted)?);
             }
         };
 

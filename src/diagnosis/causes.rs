@@ -2,15 +2,18 @@
 
 use std::cmp::Reverse;
 
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 use strum::{Display, VariantArray};
 
 use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
+use crate::live::failed_read::Read;
 
 /// The layers of a release, the lowest first. Each layer needs those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, VariantArray)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, VariantArray, JsonSchema)]
 #[strum(serialize_all = "lowercase")]
+#[schemars(with = "String")]
 pub enum Layer {
     #[strum(to_string = "client and helm")]
     Helm,
@@ -30,18 +33,16 @@ pub enum Layer {
 }
 
 impl Layer {
-    /// Returns the reads that the checks of this layer need. `kubectl get` is listed only for the
-    /// layers that need Secrets or `ConfigMaps`: if it fails for other objects, the doctor stops.
-    pub fn reads(self) -> &'static [&'static str] {
-        match self {
-            Self::Helm => &["helm list", "kubectl get secrets"],
-            Self::Admission => &["kubectl get events"],
-            Self::Release => &["kubectl get"],
-            Self::Start => &["kubectl get", "kubectl exec", "kubectl logs"],
-            Self::Boot => &["kubectl exec", "kubectl logs", "kubectl get events"],
-            Self::Cluster | Self::Broker | Self::Applications => &["kubectl exec"],
-            Self::Access => &["kubectl exec", "kubectl logs"],
-            Self::Scheduling | Self::Image | Self::Deletion => &[],
+    /// Returns whether the checks of this layer need this read. `kubectl get` counts only for the
+    /// layers that need Secrets or ConfigMaps: if it fails for other objects, the doctor stops.
+    pub fn needs(self, read: &Read) -> bool {
+        match read {
+            Read::HelmList | Read::HelmRecords => self == Self::Helm,
+            Read::Objects | Read::ConfigMaps => matches!(self, Self::Release | Self::Start),
+            Read::Events => matches!(self, Self::Admission | Self::Boot),
+            Read::Logs => matches!(self, Self::Start | Self::Boot | Self::Access),
+            Read::Broker(_) => (Self::Start..=Self::Applications).contains(&self),
+            Read::Other(_) => false,
         }
     }
 }
@@ -77,7 +78,7 @@ impl Finding {
 }
 
 /// A finding with its layer and its consequences.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct FindingGroup {
     pub layer: Layer,
     #[serde(flatten)]

@@ -3,7 +3,7 @@
 //! A bundle contains all that passes through `context.tools` here. Other values that depend on this
 //! computer or on the time must pass through `remember`.
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use serde_json::Value;
 
 use super::evidence::probe_script::doctor_script;
@@ -20,7 +20,7 @@ use crate::helm;
 use crate::kube::kubectl;
 use crate::kube::objects::{self, Event};
 use crate::live::applications::Addresses;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::journal;
 use crate::live::observe::{StateQuery, fetch_volume_nodes};
 use crate::live::preview::render::render_chart;
@@ -29,7 +29,7 @@ use crate::live::state::helm_records::{self, HelmRecords};
 use crate::live::state::{BrokerPod, ClusterState, Existence, PodState};
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
-use crate::system::process::{CommandOutput, CommandSpec};
+use crate::system::process::{Batch, CommandOutput, CommandSpec};
 use crate::system::secret::SecretStore;
 use crate::system::timestamp::Timestamp;
 use crate::system::{character_codes, yaml};
@@ -55,9 +55,9 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let Release { target, names, .. } = release;
 
     let query = StateQuery::new(release, &[]);
-    let replies = run_first_calls(context, input, &query)?;
+    let FirstReplies { helm, objects: get, logs, probes } =
+        &run_first_calls(context, input, &query)?;
     context.stop_if_interrupted()?;
-    let [helm, get, logs, probes @ ..] = &replies[..] else { bail!("an answer is missing") };
 
     let (mut state, mut failed) = query.read_objects(get, probes)?;
     journal::verify(&context.tools, release, &mut state)?;
@@ -168,47 +168,48 @@ fn fetch_addresses(context: &Context, snapshot: &Snapshot) -> Addresses {
     context.tools.remember_only("addresses", fetch)
 }
 
-/// Gives up the calls that hang because a node does not answer. One call reads all logs.
+struct FirstReplies {
+    helm: CommandOutput,
+    objects: CommandOutput,
+    /// One call reads the logs of all pods.
+    logs: CommandOutput,
+    /// One for each pod.
+    probes: Vec<CommandOutput>,
+}
+
+/// Gives up the calls that hang because a node does not answer.
 fn run_first_calls(
     context: &Context,
     input: &DoctorInput<'_>,
     query: &StateQuery<'_>,
-) -> Result<Vec<CommandOutput>> {
-    const LOGS: usize = 2;
-    let Release { target, names, .. } = input.release;
-    let mut give_up = |so_far: &[CommandOutput]| {
-        let silent = silent_nodes::find(&context.tools, target, &names.pods, &so_far[LOGS + 1..]);
-        silent.into_iter().flat_map(|pod| [LOGS, LOGS + 1 + pod]).collect()
-    };
-
-    let calls = first_calls(context, input, query);
-    let patience = silent_nodes::PATIENCE;
-    context
-        .tools
-        .run_all_watching(&calls, input.secrets, patience, &mut give_up)
-        .into_iter()
-        .collect()
-}
-
-/// The calls for Helm, the objects and the logs, then one probe for each pod.
-fn first_calls(
-    context: &Context,
-    input: &DoctorInput<'_>,
-    query: &StateQuery<'_>,
-) -> Vec<CommandSpec> {
+) -> Result<FirstReplies> {
     let DoctorInput { release, secrets } = *input;
     let Release { profile, target, names } = release;
 
-    let mut calls = vec![
-        records_call(context, release).unwrap_or_else(|| helm::list(target)),
-        query.get(),
-        kubectl::logs(target, Some(LOG_LINES)),
-    ];
-    for pod in &names.pods {
+    let mut batch = Batch::default();
+    let helm = batch.add(records_call(context, release).unwrap_or_else(|| helm::list(target)));
+    let objects = batch.add(query.get());
+    let logs = batch.add(kubectl::logs(target, Some(LOG_LINES)));
+    let probes = batch.add_all(names.pods.iter().map(|pod| {
         let script = doctor_script(pod, names, &profile.credentials.username, secrets);
-        calls.push(kubectl::exec_script(target, pod, &names.container, script));
-    }
-    calls
+        kubectl::exec_script(target, pod, &names.container, script)
+    }));
+
+    let mut give_up = |so_far: &[CommandOutput]| {
+        let silent =
+            silent_nodes::find(&context.tools, target, &names.pods, &so_far[probes.clone()]);
+        silent.into_iter().flat_map(|pod| [logs, probes.start + pod]).collect()
+    };
+    let patience = silent_nodes::PATIENCE;
+    let replies = context.tools.run_all_watching(&batch.calls, secrets, patience, &mut give_up);
+
+    let replies = replies.into_iter().collect::<Result<Vec<_>>>()?;
+    Ok(FirstReplies {
+        helm: replies[helm].clone(),
+        objects: replies[objects].clone(),
+        logs: replies[logs].clone(),
+        probes: replies[probes].to_vec(),
+    })
 }
 
 /// Returns the call that reads the Helm records of an external chart. They contain what `helm list`
@@ -233,15 +234,13 @@ fn read_helm_release(
     reply: &CommandOutput,
     state: &mut ClusterState,
 ) -> Option<FailedRead> {
-    const RECORDS: &str = "kubectl get secrets";
-
     let (read, records) = if records_call(context, release).is_none() {
         let listed = helm::read_list(reply);
-        ("helm list", listed.map(|release| HelmRecords { release, ..HelmRecords::default() }))
+        (Read::HelmList, listed.map(|release| HelmRecords { release, ..HelmRecords::default() }))
     } else if kubectl::is_whole_list(reply) {
-        (RECORDS, helm_records::read(&context.tools, &release.target, reply))
+        (Read::HelmRecords, helm_records::read(&context.tools, &release.target, reply))
     } else {
-        return Some(FailedRead::from_reply(RECORDS, reply));
+        return Some(FailedRead::from_reply(Read::HelmRecords, reply));
     };
 
     match records {
@@ -294,7 +293,7 @@ fn fetch_unready_details(
     if let Some(reply) = replies.next() {
         match objects::read_all(&reply) {
             Ok(events) if kubectl::is_whole_list(&reply) => state.events = events,
-            _ => outputs.failed.push(FailedRead::from_reply("kubectl get events", &reply)),
+            _ => outputs.failed.push(FailedRead::from_reply(Read::Events, &reply)),
         }
     }
     // Many users may read only their own namespace, so a refusal is no failed read.

@@ -1,12 +1,12 @@
 //! A problem of a release, with its evidence and its fix.
 
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
-use serde_json::json;
 
 use crate::error::code::ErrorCode;
-use crate::text::{Style, Text};
+use crate::text::{FixStep, Style, Text};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     Information,
@@ -25,7 +25,7 @@ impl Severity {
 }
 
 /// A problem that exists or is expected.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Finding {
     pub code: ErrorCode,
     pub severity: Severity,
@@ -41,14 +41,22 @@ pub struct Finding {
     pub evidence: Vec<String>,
     /// A command to paste, or a line of the profile to change.
     #[serde(flatten, serialize_with = "with_steps")]
+    #[schemars(with = "FixWithSteps")]
     pub fix: Text,
     /// The data that this fix, or another obvious one, would lose.
     pub risk: String,
 }
 
-/// Writes a fix twice: as `fix` for people, and as `steps` for programs.
+#[derive(Serialize, JsonSchema)]
+struct FixWithSteps {
+    /// The fix for people.
+    fix: Text,
+    /// The parts of the fix that a program can carry out, in order.
+    steps: Vec<FixStep>,
+}
+
 fn with_steps<S: Serializer>(fix: &Text, serializer: S) -> Result<S::Ok, S::Error> {
-    json!({"fix": fix, "steps": fix.steps()}).serialize(serializer)
+    FixWithSteps { fix: fix.clone(), steps: fix.steps() }.serialize(serializer)
 }
 
 impl Finding {

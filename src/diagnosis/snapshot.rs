@@ -207,14 +207,9 @@ impl Snapshot {
 
     /// Returns the reads that the checks of a layer need and that failed, even if only for one
     /// broker.
-    pub fn unread(&self, layer: Layer) -> Vec<&str> {
-        let reads = self.failed_reads.iter().map(|failed| failed.read.as_str());
-        reads
-            .filter(|read| {
-                let kind = if read.starts_with("kubectl exec") { "kubectl exec" } else { *read };
-                layer.reads().contains(&kind)
-            })
-            .collect()
+    pub fn unread(&self, layer: Layer) -> Vec<String> {
+        let reads = self.failed_reads.iter().map(|failed| &failed.read);
+        reads.filter(|read| layer.needs(read)).map(ToString::to_string).collect()
     }
 
     /// Returns the Lease of the mqctl process that is changing the release now.

@@ -1,23 +1,34 @@
 //! The answer of `doctor`, `status` and `recover` if the release's objects could not be read.
 
-use super::verdict::unread_json;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::verdict::Verdict;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
+use crate::ui::document::Document;
 use crate::ui::output;
 
 const FAILED_READS: [ErrorKind; 4] =
     [ErrorKind::Failed, ErrorKind::Unreachable, ErrorKind::TimedOut, ErrorKind::PermissionDenied];
 
+/// Printed in place of the full result if the release's objects could not be read.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Unread<'a> {
+    target: &'a Target,
+    verdict: Verdict,
+    healthy: bool,
+    failed_reads: Vec<FailedRead>,
+}
+
+impl Document for Unread<'_> {}
+
 /// Turns a failed read into the verdict "unknown" (exit 69), and prints it if the output format is
-/// JSON. Other errors, such as a kube context that does not exist, stay as they are.
-pub(crate) fn unknown(
-    context: &Context,
-    kind: &str,
-    target: &Target,
-    error: anyhow::Error,
-) -> anyhow::Error {
+/// JSON. Other errors, such as a missing kube context, stay as they are.
+pub(crate) fn unknown(context: &Context, target: &Target, error: anyhow::Error) -> anyhow::Error {
     let failure = match error.downcast::<Failure>() {
         Ok(failure) if FAILED_READS.contains(&failure.kind) => failure,
         Ok(failure) => return failure.into(),
@@ -32,8 +43,12 @@ pub(crate) fn unknown(
         unchanged: false,
     };
     if context.json() {
-        let failed = FailedRead::from_failure("kubectl get", failure);
-        output::print_json(&unread_json(kind, target, &failed));
+        output::print_json(Unread {
+            target,
+            verdict: Verdict::Unknown,
+            healthy: false,
+            failed_reads: vec![FailedRead::from_failure(Read::Objects, failure)],
+        });
     }
     unknown.into()
 }

@@ -1,17 +1,18 @@
 //! The health of a release, which `doctor`, `status` and `recover` report in the same words, and
 //! the reads that failed.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use strum::IntoStaticStr;
 
 use crate::error::exit_code::ExitCode;
-use crate::kube::target::Target;
 use crate::live::failed_read::FailedRead;
 use crate::text::{Style, Text};
 
 /// The health of a release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, Serialize, JsonSchema)]
 #[strum(serialize_all = "lowercase")]
+#[serde(rename_all = "lowercase")]
 pub enum Verdict {
     /// Everything was read, and nothing is wrong.
     Healthy,
@@ -55,22 +56,11 @@ impl Verdict {
     }
 }
 
-/// The JSON output for a release whose objects could not be read. Its health is unknown.
-pub fn unread_json(kind: &str, target: &Target, failed: &FailedRead) -> Value {
-    json!({
-        "apiVersion": "mqctl/v1",
-        "kind": kind,
-        "target": target,
-        "verdict": Verdict::Unknown.word(),
-        "healthy": false,
-        "failedReads": [failed],
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::kube::kubectl::tests::reply;
+    use crate::live::failed_read::Read;
 
     #[test]
     fn explains_each_unusable_answer() {
@@ -85,7 +75,7 @@ mod tests {
             (late, "did not answer in time"),
         ];
         for (reply, reason) in cases {
-            assert_eq!(FailedRead::from_reply("kubectl get", &reply).reason, reason);
+            assert_eq!(FailedRead::from_reply(Read::Objects, &reply).reason, reason);
         }
     }
 }

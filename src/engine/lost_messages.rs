@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::fmt::Display;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::rabbitmq::inventory::ClusterInventory;
@@ -14,7 +15,7 @@ use crate::ui::page::Page;
 const LISTED: usize = 20;
 
 /// The messages that were in the cluster when the plan was made.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LostMessages {
     /// The durable queues that are not known to be empty, the largest first. `None` if no broker
@@ -23,7 +24,7 @@ pub struct LostMessages {
     in_temporary_queues: Option<u64>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 struct QueueLoss {
     /// The name, and the virtual host unless that is `/`.
     queue: String,

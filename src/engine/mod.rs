@@ -43,7 +43,7 @@ mod notes;
 pub(crate) mod operator;
 pub(crate) mod outdated;
 mod ownership;
-mod page;
+pub(crate) mod page;
 pub(crate) mod report;
 mod run;
 mod session;

@@ -2,7 +2,8 @@
 
 use super::lost_messages::LostMessages;
 use crate::diagnosis::drift::{self, Difference};
-use crate::diagnosis::lint::{self, LintWarning};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::lint;
 use crate::live::journal::RecordedChange;
 use crate::ui::page::Page;
 
@@ -23,7 +24,7 @@ pub struct PlanNotes {
     /// Differences from the profile that no step removes.
     pub drift: Vec<Difference>,
     /// Lint warnings for the release as the plan leaves it.
-    pub forecast: Vec<LintWarning>,
+    pub forecast: Vec<Finding>,
     /// The messages that the plan destroys. They are printed last, right before the prompt.
     pub lost_messages: Option<LostMessages>,
 }

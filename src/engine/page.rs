@@ -1,18 +1,74 @@
 //! The forms in which mqctl prints a plan: in full, in brief for a pipeline, as commands and as
 //! JSON.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
+use super::lost_messages::LostMessages;
 use super::{Impact, Overview, Plan, Step};
-use crate::diagnosis::{drift, lint};
+use crate::diagnosis::drift::DriftEntry;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::lint;
+use crate::helm::hooks::Hook;
+use crate::helm::manifest_diff::ObjectChange;
+use crate::helm::privileges::Privilege;
+use crate::kube::target::Target;
 use crate::system::units::count;
 use crate::text::{Style, Text, text};
+use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 
 /// The width of the longest word for an impact, `DESTROYS`.
 const IMPACT_WIDTH: usize = 8;
 /// The column in which the title of a step begins.
 const TITLE_COLUMN: usize = 15;
+
+/// What a command would do.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Plan", rename_all = "camelCase")]
+pub struct PlanDocument<'a> {
+    target: &'a Target,
+    /// The command that carries out the plan.
+    verb: &'static str,
+    steps: Vec<PlannedStep<'a>>,
+    /// Whether any step changes something.
+    changes: bool,
+    objects: &'a [ObjectChange],
+    warnings: Vec<Text>,
+    explanations: Vec<PlanExplanation<'a>>,
+    forecast: &'a [Finding],
+    drift: Vec<DriftEntry<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lost_messages: Option<&'a LostMessages>,
+}
+
+impl Document for PlanDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct PlannedStep<'a> {
+    /// The number of the step, starting at 1.
+    step: usize,
+    title: &'a str,
+    detail: &'a str,
+    danger: String,
+    /// The commands that the step runs.
+    calls: Vec<String>,
+    /// How the step affects clients and permissions.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    effects: &'a [Text],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    hooks: &'a [Hook],
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    privileges: &'a [Privilege],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    diff: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct PlanExplanation<'a> {
+    about: &'a str,
+    text: &'a str,
+}
 
 impl Plan {
     pub fn page(&self) -> Page {
@@ -101,7 +157,7 @@ impl Plan {
         for diff in self.diffs() {
             page.append(diff.clone());
         }
-        page.lines(self.notes.forecast.iter().map(lint::LintWarning::in_one_line));
+        page.lines(self.notes.forecast.iter().map(lint::in_one_line));
         page.append(self.warnings_page());
         page
     }
@@ -152,59 +208,37 @@ impl Plan {
         page.to_string()
     }
 
-    pub fn to_json(&self) -> Value {
+    pub fn document(&self) -> PlanDocument<'_> {
         let notes = &self.notes;
-        let steps: Value =
-            (1..).zip(&self.steps).map(|(number, step)| self.step_json(number, step)).collect();
-        let explanations: Value = notes
-            .explanations
-            .iter()
-            .map(|(label, text)| json!({"about": label, "text": text}))
-            .collect();
-
-        let mut json = json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Plan",
-            "target": self.target,
-            "verb": self.command,
-            "steps": steps,
-            "changes": self.changes(),
-            "objects": self.changes,
-            "warnings": self.all_warnings(),
-            "explanations": explanations,
-            "forecast": lint::to_json(&notes.forecast),
-            "drift": drift::to_json(notes.fixed_by_steps.iter().chain(&notes.drift)),
+        let steps = (1..).zip(&self.steps).map(|(number, step)| {
+            let ops = step.ops(&self.target, &self.names);
+            PlannedStep {
+                step: number,
+                title: &step.title,
+                detail: &step.detail,
+                danger: step.word().to_lowercase(),
+                calls: ops.iter().map(|op| op.command().with_code()).collect(),
+                effects: &step.effects,
+                hooks: &step.hooks,
+                privileges: &step.privileges,
+                diff: step.diff.as_ref().map(Page::to_string),
+            }
         });
-        if let Some(lost) = &notes.lost_messages {
-            json["lostMessages"] = json!(lost);
-        }
-        json
-    }
+        let explanations =
+            notes.explanations.iter().map(|(about, text)| PlanExplanation { about, text });
 
-    fn step_json(&self, number: usize, step: &Step) -> Value {
-        let ops = step.ops(&self.target, &self.names);
-        let calls: Vec<String> = ops.iter().map(|op| op.command().with_code()).collect();
-
-        let mut json = json!({
-            "step": number,
-            "title": step.title,
-            "detail": step.detail,
-            "danger": step.word().to_lowercase(),
-            "calls": calls,
-        });
-        if !step.effects.is_empty() {
-            json["effects"] = json!(step.effects);
+        PlanDocument {
+            target: &self.target,
+            verb: self.command,
+            steps: steps.collect(),
+            changes: self.changes(),
+            objects: &self.changes,
+            warnings: self.all_warnings(),
+            explanations: explanations.collect(),
+            forecast: &notes.forecast,
+            drift: notes.fixed_by_steps.iter().chain(&notes.drift).map(DriftEntry::from).collect(),
+            lost_messages: notes.lost_messages.as_ref(),
         }
-        if !step.hooks.is_empty() {
-            json["hooks"] = json!(step.hooks);
-        }
-        if !step.privileges.is_empty() {
-            json["privileges"] = json!(step.privileges);
-        }
-        if let Some(diff) = &step.diff {
-            json["diff"] = json!(diff.to_string());
-        }
-        json
     }
 }
 

@@ -2,15 +2,20 @@
 //! found.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Plan;
-use super::comparison::Comparison;
+use super::comparison::{Comparison, DataCheck};
 use crate::error;
+use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
+use crate::kube::target::Target;
 use crate::text::Text;
+use crate::ui::document::Document;
 use crate::ui::page::Page;
 
 #[derive(Default)]
@@ -25,17 +30,64 @@ pub(crate) struct ExecutionReport {
     pub(super) comparison: Option<Comparison>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct CompletedStep {
     pub(crate) title: String,
     pub(crate) seconds: f64,
 }
 
+/// What a command did.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Report", rename_all = "camelCase")]
+pub(crate) struct ReportDocument<'a> {
+    target: &'a Target,
+    /// The command that ran.
+    verb: &'static str,
+    /// The name of the exit code, such as `Success` or `TimedOut`.
+    outcome: String,
+    exit_code: u8,
+    done: &'a [CompletedStep],
+    failed: Option<FailedStep<'a>>,
+    /// The titles of the steps that didn't start.
+    not_reached: &'a [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    comparison: Option<DataCheck<'a>>,
+    #[serde(flatten)]
+    #[schemars(skip)]
+    sections: BTreeMap<&'static str, Value>,
+}
+
+impl Document for ReportDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct FailedStep<'a> {
+    title: &'a str,
+    message: String,
+    code: Option<ErrorCode>,
+}
+
+/// A field that only some commands add to the JSON report. Add a new one to the list in
+/// `app::output_schema`.
+pub(crate) trait ReportSection: Serialize + JsonSchema {
+    const KEY: &'static str;
+}
+
+/// Any [`ReportSection`] with its key.
+pub(crate) struct Section(&'static str, pub(crate) Value);
+
+impl Section {
+    pub(crate) fn new<S: ReportSection>(section: &S) -> Self {
+        Self(S::KEY, json!(section))
+    }
+}
+
 /// What tasks have found out, for later tasks of the plan and for the user. A report has at most
 /// one of each type.
 pub(crate) trait TaskOutput: Any + Send {
-    /// The key and the value in the JSON report. `None` if there is nothing to report.
-    fn to_json(&self) -> Option<(&'static str, Value)>;
+    /// The output's part of the JSON report, if it has one.
+    fn section(&self) -> Option<Section> {
+        None
+    }
 
     /// For standard output, after all steps have succeeded.
     fn result(&self) -> Option<Page> {
@@ -94,30 +146,25 @@ impl ExecutionReport {
         }
     }
 
-    pub(crate) fn to_json(&self, plan: &Plan) -> Value {
-        let failed = self.failed.as_ref().map(|(title, error)| {
-            let code = error::error_code_of(error);
-            json!({"title": title, "message": format!("{error:#}"), "code": code})
+    pub(crate) fn document<'a>(&'a self, plan: &'a Plan) -> ReportDocument<'a> {
+        let failed = self.failed.as_ref().map(|(title, error)| FailedStep {
+            title,
+            message: format!("{error:#}"),
+            code: error::error_code_of(error),
         });
+        let sections = self.outputs.iter().filter_map(|output| output.section());
 
-        let mut report = json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Report",
-            "target": plan.target,
-            "verb": plan.command,
-            "outcome": self.outcome().to_string(),
-            "exitCode": self.outcome().code(),
-            "done": self.done,
-            "failed": failed,
-            "notReached": self.not_reached,
-        });
-        if let Some(comparison) = &self.comparison {
-            report["comparison"] = comparison.to_json();
+        ReportDocument {
+            target: &plan.target,
+            verb: plan.command,
+            outcome: self.outcome().to_string(),
+            exit_code: self.outcome().code(),
+            done: &self.done,
+            failed,
+            not_reached: &self.not_reached,
+            comparison: self.comparison.as_ref().map(Comparison::data_check),
+            sections: sections.map(|Section(key, value)| (key, value)).collect(),
         }
-        for (key, value) in self.outputs.iter().filter_map(|output| output.to_json()) {
-            report[key] = value;
-        }
-        report
     }
 }
 

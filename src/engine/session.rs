@@ -244,7 +244,7 @@ impl Context {
     /// Prints a plan that will not run as the result of the command.
     fn print_plan(&self, plan: &Plan) {
         if self.json() {
-            output::print_json(&plan.to_json());
+            output::print_json(plan.document());
             return;
         }
 
@@ -272,7 +272,7 @@ impl Context {
 
     fn print_report(&self, plan: &Plan, report: ExecutionReport) -> ExitCode {
         if self.json() {
-            output::print_json(&report.to_json(plan));
+            output::print_json(report.document(plan));
         } else if report.failed.is_none() {
             for page in report.outputs.iter().filter_map(|task| task.result()) {
                 output::print_result(page);

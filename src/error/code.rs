@@ -4,24 +4,16 @@
 use std::fmt;
 
 use clap::ValueEnum;
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Map, Value, json};
-
-/// The headings of every page, and their keys in JSON.
-const SECTIONS: [(&str, &str); 5] = [
-    ("What it means", "meaning"),
-    ("How mqctl knows", "evidence"),
-    ("Why it matters", "risk"),
-    ("What to do", "remedy"),
-    ("Source", "source"),
-];
 
 /// Defines the codes in the order in which `mqctl explain` lists them. Each code has a page of the
 /// same name in `pages`.
 macro_rules! error_codes {
     ($($variant:ident = $name:literal,)+) => {
         /// The stable code of an error or a finding that has a page in `mqctl explain`.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum, JsonSchema)]
+        #[schemars(with = "String")]
         pub enum ErrorCode {
             $(#[value(name = $name)] #[serde(rename = $name)] $variant,)+
         }
@@ -157,24 +149,8 @@ impl ErrorCode {
         self.headline().1
     }
 
-    /// Returns the page as JSON, with a key for each section.
-    pub fn to_json(self) -> Value {
-        let mut sections = Map::new();
-        for (heading, key) in SECTIONS {
-            sections.insert(key.to_owned(), self.section(heading).into());
-        }
-
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Explanation",
-            "code": self.as_str(),
-            "title": self.title(),
-            "sections": sections,
-        })
-    }
-
     /// Returns the lines below a heading, without the indentation of the page.
-    fn section(self, heading: &str) -> String {
+    pub(crate) fn section(self, heading: &str) -> String {
         let below = self.page().lines().skip_while(|line| *line != heading).skip(1);
         let lines: Vec<&str> = below
             .take_while(|line| !line.is_empty())
@@ -204,6 +180,8 @@ mod tests {
 
     #[test]
     fn each_page_has_exactly_the_expected_sections() {
+        let expected =
+            ["What it means", "How mqctl knows", "Why it matters", "What to do", "Source"];
         for code in ErrorCode::all() {
             let headings: Vec<&str> = code
                 .page()
@@ -211,11 +189,8 @@ mod tests {
                 .skip(1)
                 .filter(|line| !line.is_empty() && !line.starts_with("  "))
                 .collect();
-            assert_eq!(headings, SECTIONS.map(|(heading, _)| heading), "{code}");
-            assert!(
-                SECTIONS.iter().all(|(heading, _)| !code.section(heading).is_empty()),
-                "{code}"
-            );
+            assert_eq!(headings, expected, "{code}");
+            assert!(expected.iter().all(|heading| !code.section(heading).is_empty()), "{code}");
         }
     }
 

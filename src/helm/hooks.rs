@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 use strum::Display;
@@ -21,7 +22,7 @@ use crate::system::yaml;
 pub(crate) const ANNOTATION: &str = "helm.sh/hook";
 
 /// A hook that an operation runs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Hook {
     /// Kind and name, such as `Job/tidy`.
     pub object: String,

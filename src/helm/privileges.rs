@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -44,7 +45,7 @@ const FREE_FORM_FIELDS: [&str; 7] =
     ["metadata", "data", "stringData", "binaryData", "selector", "matchLabels", "nodeSelector"];
 
 /// Something about one object that the user should see before agreeing to a plan.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct Privilege {
     /// Kind and name, such as `StatefulSet/prodmq`.
     pub object: String,
@@ -60,7 +61,7 @@ pub struct Privilege {
     holder: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum PrivilegeKind {
     Image,

@@ -39,7 +39,7 @@ const STARTED: &str = "mqctl/started";
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(from = "LeaseObject")]
 pub struct Lease {
-    /// A description for people, such as `ci@runner-1 pid 77 upgrade`.
+    /// A description for people, such as `ci@runner-1 (pid 77, upgrade)`.
     pub holder: String,
     pub process: ProcessIdentity,
     /// RFC 3339 with microseconds, as the API server prints it.
@@ -92,15 +92,7 @@ impl From<LeaseObject> for Lease {
 /// Prints the holder, such as `ci@runner-1 (pid 77, upgrade), since 2026-11-22 12:03 UTC`.
 impl fmt::Display for Lease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = self
-            .holder
-            .split_once(" pid ")
-            .and_then(|(user, rest)| Some((user, rest.split_once(' ')?)));
-        match parts {
-            Some((user, (pid, command))) => write!(f, "{user} (pid {pid}, {command})")?,
-            None if self.holder.is_empty() => f.write_str("an unknown process")?,
-            None => f.write_str(&self.holder)?,
-        }
+        f.write_str(if self.holder.is_empty() { "an unknown process" } else { &self.holder })?;
 
         if let (Some(day), Some(time)) = (self.acquired.get(..10), self.acquired.get(11..16)) {
             write!(f, ", since {day} {time} UTC")?;
@@ -248,7 +240,7 @@ mod tests {
         };
         let time = "2026-11-22T12:03:00.000000Z".to_owned();
         let mut lease =
-            Lease::new("ci@runner-1 pid 77 credentials rotate".to_owned(), process, time);
+            Lease::new("ci@runner-1 (pid 77, credentials rotate)".to_owned(), process, time);
         lease.resource_version = "12".to_owned();
         let target = Target {
             namespace: "mq".into(),

@@ -1,6 +1,8 @@
 //! Reads that gave no usable answer. What could not be read is unknown, and never absent.
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Serialize, Serializer};
+use strum::Display;
 
 use crate::error::Failure;
 use crate::kube::kubectl;
@@ -8,12 +10,44 @@ use crate::system::process::CommandOutput;
 use crate::text::{Style, Text, text};
 use crate::ui::page::Page;
 
+/// What mqctl has tried to read. `Display` prints the command.
+#[derive(Clone, Debug, PartialEq, Eq, Display)]
+pub enum Read {
+    #[strum(to_string = "helm list")]
+    HelmList,
+    #[strum(to_string = "kubectl get secrets")]
+    HelmRecords,
+    /// The objects of the release.
+    #[strum(to_string = "kubectl get")]
+    Objects,
+    /// Only the ConfigMaps among those objects.
+    #[strum(to_string = "kubectl get")]
+    ConfigMaps,
+    #[strum(to_string = "kubectl get events")]
+    Events,
+    #[strum(to_string = "kubectl logs")]
+    Logs,
+    /// The broker in this pod.
+    #[strum(to_string = "kubectl exec {0}")]
+    Broker(String),
+    /// Something that no rule depends on, in words.
+    #[strum(to_string = "{0}")]
+    Other(String),
+}
+
+impl Serialize for Read {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
 /// A read that gave no usable answer: it was refused, timed out, or returned an empty, incomplete
 /// or invalid answer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct FailedRead {
     /// The command that failed, such as `kubectl exec prodmq-0`.
-    pub read: String,
+    #[schemars(with = "String")]
+    pub read: Read,
     pub reason: String,
     /// Suggestions that may let the next read succeed.
     #[serde(rename = "cures")]
@@ -21,8 +55,8 @@ pub struct FailedRead {
 }
 
 impl FailedRead {
-    pub fn new(read: impl Into<String>, reason: impl Into<String>) -> Self {
-        Self { read: read.into(), reason: reason.into(), hints: Vec::new() }
+    pub fn new(read: Read, reason: impl Into<String>) -> Self {
+        Self { read, reason: reason.into(), hints: Vec::new() }
     }
 
     #[must_use]
@@ -33,9 +67,10 @@ impl FailedRead {
 
     /// Explains why the output of a command could not be used. If the exit code is 0, the output is
     /// empty or damaged.
-    pub fn from_reply(read: &str, reply: &CommandOutput) -> Self {
+    pub fn from_reply(read: Read, reply: &CommandOutput) -> Self {
         if !reply.success() {
-            Self::from_failure(read, kubectl::from_output(read, reply))
+            let failure = kubectl::from_output(&read.to_string(), reply);
+            Self::from_failure(read, failure)
         } else if reply.stdout.trim().is_empty() {
             Self::new(read, "the answer is empty")
         } else {
@@ -45,16 +80,16 @@ impl FailedRead {
 
     /// Takes the reason and the suggestions from an error. The name of the read is removed from the
     /// beginning of its message.
-    pub fn from_failure(read: &str, failure: Failure) -> Self {
+    pub fn from_failure(read: Read, failure: Failure) -> Self {
         let reason = match failure.message.strip_prefix(&format!("`{read}`")) {
             Some(rest) => rest.trim_start_matches([':', ' ']),
             None => &failure.message,
         };
-        Self { read: read.to_owned(), reason: reason.to_owned(), hints: failure.hints }
+        Self { read, reason: reason.to_owned(), hints: failure.hints }
     }
 
     /// Takes the reason from any error, and also the suggestions if the error is a [`Failure`].
-    pub fn from_error(read: &str, error: anyhow::Error) -> Self {
+    pub fn from_error(read: Read, error: anyhow::Error) -> Self {
         match error.downcast::<Failure>() {
             Ok(failure) => Self::from_failure(read, failure),
             Err(error) => Self::new(read, format!("{error:#}")),
@@ -65,11 +100,11 @@ impl FailedRead {
 /// One line for each reason, with all reads that failed for this reason, and then the
 /// suggestions. One cause often makes several reads fail.
 pub fn page(failed: &[FailedRead]) -> Page {
-    let mut groups: Vec<(&FailedRead, Vec<&str>)> = Vec::new();
+    let mut groups: Vec<(&FailedRead, Vec<String>)> = Vec::new();
     for read in failed {
         match groups.iter_mut().find(|(first, _)| first.reason == read.reason) {
-            Some((_, reads)) => reads.push(&read.read),
-            None => groups.push((read, vec![&read.read])),
+            Some((_, reads)) => reads.push(read.read.to_string()),
+            None => groups.push((read, vec![read.read.to_string()])),
         }
     }
 

@@ -63,7 +63,7 @@ impl BackupSettings {
 }
 
 /// Where backups are stored.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub enum Location {
     Folder(PathBuf),

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Serialize};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
 use super::broker::{Call, Function};
-use super::queues::QueueName;
+use super::queues::{QueueName, QueueType};
+use crate::system::timestamp::Timestamp;
 
 /// Finds the queues with these names in all virtual hosts.
 pub(crate) fn find_queues(names: &[&str]) -> Call<QueueSearch> {
@@ -75,11 +77,10 @@ pub(crate) struct QueueSearch {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct QueueFacts {
-    pub(crate) vhost: String,
-    pub(crate) name: String,
-    /// `classic`, `quorum`, `stream` or `other`.
+    #[serde(flatten)]
+    pub(crate) id: QueueName,
     #[serde(rename = "type")]
-    pub(crate) kind: String,
+    pub(crate) kind: QueueType,
     pub(crate) leader: Option<String>,
     /// RabbitMQ deletes the queue by itself: it is exclusive, auto-delete, transient or expires.
     pub(crate) is_temporary: bool,
@@ -102,7 +103,7 @@ pub(crate) struct Depth {
     pub(crate) bytes: u64,
 }
 
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Message {
     pub(crate) exchange: Option<String>,
@@ -123,12 +124,19 @@ impl Message {
 }
 
 /// Where and why a message last became a dead letter.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub(crate) struct Death {
     pub(crate) queue: String,
     pub(crate) reason: String,
     /// Seconds since 1970.
+    #[serde(serialize_with = "as_timestamp")]
+    #[schemars(with = "Timestamp")]
     pub(crate) time: i64,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn as_timestamp<S: Serializer>(seconds: &i64, serializer: S) -> Result<S::Ok, S::Error> {
+    Timestamp(*seconds).serialize(serializer)
 }
 
 #[derive(Debug, Deserialize)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -120,7 +121,7 @@ impl StatusQuery {
 }
 
 /// The status that one broker reports. A field is `None` if the broker could not report it.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerStatus {
     pub node: String,
@@ -140,6 +141,7 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     pub is_stopped: Option<bool>,
     #[serde(skip_serializing, default = "serving::not_asked")]
+    #[schemars(skip)]
     pub serving: Option<serving::Serving>,
     #[serde(skip_serializing)]
     pub has_streams: bool,
@@ -154,6 +156,7 @@ pub struct BrokerStatus {
     #[serde(skip_serializing)]
     pub watermark: Option<u64>,
     #[serde(skip_serializing)]
+    #[schemars(skip)]
     pub wal: Option<wal::WriteAheadLog>,
     /// The bytes of free disk space below which the broker raises an alarm.
     #[serde(skip_serializing)]
@@ -194,6 +197,7 @@ pub struct BrokerStatus {
     /// The profile's administrator and `guest`, if they exist, and the users that mqctl has
     /// created.
     #[serde(skip_serializing)]
+    #[schemars(skip)]
     pub users: Option<Vec<BrokerUser>>,
     /// The definitions of the cluster in the format of an export; only with [`Detail::Defined`].
     #[serde(skip_serializing)]
@@ -208,17 +212,20 @@ pub struct BrokerStatus {
     pub applications: Option<Vec<String>>,
     /// The settings of that query that the broker does not run with.
     #[serde(skip_serializing)]
+    #[schemars(skip)]
     pub differing_settings: Option<Vec<settings::DifferingSetting>>,
     /// The largest queues whose leader is on this broker; only with [`Detail::Largest`].
     #[serde(skip_serializing)]
     pub largest: Option<Vec<queue_report::QueueSize>>,
     #[serde(skip_serializing)]
+    #[schemars(skip)]
     pub queue_report: Option<queue_report::QueueReport>,
     /// Only with [`Detail::Activity`].
     #[serde(skip_serializing)]
     pub activity: Option<traffic::Activity>,
     /// Only with [`Detail::Impaired`].
     #[serde(skip_serializing)]
+    #[schemars(skip)]
     pub impaired: Option<queues::ClusterQueues>,
 }
 

@@ -1,6 +1,7 @@
 //! The fields of a broker's status with which `mqctl status` shows queues by state, and the largest
 //! ones.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Detail;
@@ -19,7 +20,7 @@ pub struct QueueReport {
     pub impaired: Option<ClusterQueues>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 pub struct QueueSize {
     pub vhost: String,
     pub name: String,

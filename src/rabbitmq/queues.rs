@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -16,16 +17,33 @@ use crate::text::{Command, Text, mqctl, printable};
 /// Ten thousand quorum queues take a minute to tell their counts.
 pub(super) const COUNT_LIMIT: Duration = Duration::from_secs(120);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Deserialize,
+    Serialize,
+    Default,
+    JsonSchema,
+    strum::Display,
+)]
 #[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "lowercase")]
 pub enum QueueType {
+    #[default]
     Classic,
     Quorum,
     Stream,
+    /// The type of a plugin, such as the MQTT plugin's.
+    Other,
 }
 
 /// Whether clients can use a queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum QueueState {
     Running,
@@ -38,7 +56,9 @@ pub enum QueueState {
 }
 
 /// `Display` prints the names for a sentence, and leaves out the virtual host `/`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
+)]
 pub struct QueueName {
     pub vhost: String,
     pub name: String,

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use schemars::JsonSchema;
+use serde::{Serialize, Serializer};
 use x509_parser::extensions::GeneralName;
 use x509_parser::time::ASN1Time;
 
@@ -14,18 +16,28 @@ use super::timestamp::Timestamp;
 /// In seconds.
 const DAY: i64 = 24 * 60 * 60;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Certificate {
     /// SHA-256 in hexadecimal digits.
+    #[serde(serialize_with = "with_algorithm")]
     pub(crate) fingerprint: String,
     /// The subject alternative names: host names and addresses.
     pub(crate) names: Vec<String>,
+    #[serde(skip)]
     pub(crate) not_before: Timestamp,
     pub(crate) not_after: Timestamp,
+    #[serde(skip)]
     pub(crate) allows_client_auth: bool,
     /// The distinguished names in DER.
+    #[serde(skip)]
     subject: Vec<u8>,
+    #[serde(skip)]
     issuer: Vec<u8>,
+}
+
+fn with_algorithm<S: Serializer>(fingerprint: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(&format_args!("sha256:{fingerprint}"))
 }
 
 impl Certificate {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
 use super::{Text, command_name, flags, shell};
@@ -12,7 +13,8 @@ const INVALID_NAME: &str = "INVALID-NAME";
 
 /// `Display` prints the command with every word quoted for a shell, so a name from the cluster
 /// stays one argument.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
+#[schemars(with = "String", inline, description = "")]
 pub struct Command {
     program: Program,
     /// Quoted already.

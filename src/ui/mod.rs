@@ -1,6 +1,7 @@
 //! Writes to standard output and standard error, and shows prompts and progress bars. Does not
 //! depend on profiles, charts or plans.
 
+pub mod document;
 mod layout;
 pub(crate) mod output;
 pub mod page;

@@ -4,18 +4,23 @@
 //! the cluster. On a screen, texts are also wrapped and coloured. Use the `verbatim` functions for
 //! scripts, files, logs and secrets.
 
+use std::fmt::Display;
 use std::io::Write;
 use std::panic::Location;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::ValueEnum;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
 
+use super::document::{Document, Json};
 use super::page::Page;
 use super::screen::Stream;
 use super::{layout, spinner};
 use crate::error;
+use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::text::printable::printable;
 use crate::text::{Command, Style, Text, mqctl};
@@ -23,8 +28,8 @@ use crate::text::{Command, Style, Text, mqctl};
 static QUIET: AtomicBool = AtomicBool::new(false);
 static FORMAT: OnceLock<Format> = OnceLock::new();
 static HAS_RESULT: AtomicBool = AtomicBool::new(false);
-/// The first error of this run, as JSON. Later ones come from cleaning up.
-static FIRST_ERROR: OnceLock<Value> = OnceLock::new();
+/// The first error of this run. Later ones come from cleaning up.
+static FIRST_ERROR: OnceLock<ErrorDocument> = OnceLock::new();
 
 /// The format of the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -33,6 +38,20 @@ pub enum Format {
     Json,
     Yaml,
 }
+
+/// Why a command failed, if it has no other result.
+#[derive(Clone, Serialize, JsonSchema)]
+#[serde(rename = "Error", rename_all = "camelCase")]
+pub(crate) struct ErrorDocument {
+    exit_code: u8,
+    /// The name of the exit code, such as `Usage` or `TimedOut`.
+    outcome: String,
+    code: Option<ErrorCode>,
+    message: String,
+    hints: Vec<Text>,
+}
+
+impl Document for ErrorDocument {}
 
 pub(crate) fn set_format(format: Format) {
     FORMAT.get_or_init(|| format);
@@ -62,28 +81,36 @@ pub(crate) fn try_print_result(page: impl Into<Page>) -> bool {
     write_line(Stream::Stdout, &Stream::Stdout.format(&page.into()))
 }
 
-/// Prints the result as JSON or YAML to stdout. The keys are sorted, so that users can compare two
-/// runs. Returns false if the reader has closed the pipe.
-pub(crate) fn print_json(value: &Value) -> bool {
+/// Prints the result as JSON or YAML to stdout. Returns false if the reader has closed the pipe.
+pub(crate) fn print_json(document: impl Into<Json>) -> bool {
+    print_structured(&document.into())
+}
+
+/// Prints a JSON Schema, which has no envelope because editors read it.
+pub(crate) fn print_schema(schema: &Value) {
+    print_structured(schema);
+}
+
+fn print_structured(json: &(impl Serialize + Display)) -> bool {
     if FORMAT.get() == Some(&Format::Yaml) {
-        let document = serde_yaml::to_string(value).unwrap_or_default();
-        return print_verbatim(&format!(
-            "---\n{}",
-            document.strip_suffix('\n').unwrap_or(&document)
-        ));
+        let yaml = serde_yaml::to_string(json).unwrap_or_default();
+        return print_verbatim(&format!("---\n{}", yaml.strip_suffix('\n').unwrap_or(&yaml)));
     }
-    print_verbatim(&format!("{value:#}"))
+    print_verbatim(&format!("{json:#}"))
 }
 
 /// Prints the error for scripts, if the command has ended without another result.
 pub(crate) fn print_missing_result(exit_code: ExitCode) {
-    if let Some(mut error) = FIRST_ERROR.get().cloned()
+    if let Some(error) = FIRST_ERROR.get().cloned()
         && FORMAT.get().is_some_and(|format| *format != Format::Text)
         && !HAS_RESULT.load(Ordering::SeqCst)
     {
-        error["exitCode"] = exit_code.code().into();
-        error["outcome"] = exit_code.to_string().into();
-        print_json(&error);
+        // Cleaning up may have changed the exit code since then.
+        print_json(ErrorDocument {
+            exit_code: exit_code.code(),
+            outcome: exit_code.to_string(),
+            ..error
+        });
     }
 }
 
@@ -147,17 +174,16 @@ pub(crate) fn print_trace(text: &str) {
 
 /// Prints an error and returns the exit code of the process.
 pub(crate) fn print_error(error: &anyhow::Error) -> ExitCode {
-    FIRST_ERROR.get_or_init(|| {
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Error",
-            "code": error::error_code_of(error),
-            "message": format!("{error:#}"),
-            "hints": error::failure_of(error).map_or(&[][..], |failure| &failure.hints),
-        })
+    let exit_code = error::kind_of(error).exit_code();
+    FIRST_ERROR.get_or_init(|| ErrorDocument {
+        exit_code: exit_code.code(),
+        outcome: exit_code.to_string(),
+        code: error::error_code_of(error),
+        message: format!("{error:#}"),
+        hints: error::failure_of(error).map(|failure| failure.hints.clone()).unwrap_or_default(),
     });
     print_status_always(error_page(error));
-    error::kind_of(error).exit_code()
+    exit_code
 }
 
 /// Prints a help page of clap, and returns the exit code.
@@ -280,7 +306,6 @@ pub(crate) fn truncate(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::code::ErrorCode;
     use crate::error::{ErrorKind, Failure};
 
     #[test]

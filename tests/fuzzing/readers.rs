@@ -50,7 +50,7 @@ pub(crate) const READERS: [Reader; 6] = [
     },
 ];
 
-const PROFILES: [&str; 7] = [
+const PROFILES: [&str; 6] = [
     "format: 1\nnamespace: rabbitmq\n",
     include_str!("../../profiles/prodmq.yaml"),
     include_str!("../../examples/sources.yaml"),

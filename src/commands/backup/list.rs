@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use clap::Args;
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::json;
 
 use super::RepositoryArgs;
 use crate::context::Context;
@@ -15,6 +15,7 @@ use crate::operations::backup::retention::Protection;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, format_number};
 use crate::text::mqctl;
+use crate::ui::document::Document;
 use crate::ui::output::{self, format_bytes};
 use crate::ui::page::{Page, Table};
 
@@ -31,7 +32,16 @@ pub struct BackupListArgs {
     pub place: RepositoryArgs,
 }
 
-#[derive(Serialize)]
+/// The result of `backup list`.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct BackupList {
+    repository: String,
+    backups: Vec<Summary>,
+}
+
+impl Document for BackupList {}
+
+#[derive(Serialize, JsonSchema)]
 struct Summary {
     id: BackupId,
     namespace: String,
@@ -98,12 +108,7 @@ pub(super) fn run(args: &BackupListArgs, context: &Context) -> Result<ExitCode> 
 
     let backups = summarize(&backups);
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "BackupList",
-            "repository": repository.to_string(),
-            "backups": backups,
-        }));
+        output::print_json(BackupList { repository: repository.to_string(), backups });
         return Ok(exit_code);
     }
 

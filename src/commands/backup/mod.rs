@@ -20,7 +20,7 @@ use crate::profile::{self, Release, draft};
 use crate::text::Text;
 
 pub(crate) mod create;
-mod list;
+pub(crate) mod list;
 pub(crate) mod restore;
 pub(crate) mod verify;
 

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::CheckArgs;
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
@@ -17,6 +18,7 @@ use crate::system::secret::{SecretKind, SecretStore};
 use crate::system::yaml::Diagnostic;
 use crate::system::{git, process, secrets_file, sops};
 use crate::text::Text;
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 use crate::ui::prompt::Interactivity;
@@ -33,7 +35,7 @@ pub(super) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     let failure = check.failure();
 
     if context.json() {
-        output::print_json(&check.to_json());
+        output::print_json(check.document());
     } else if failure.is_none() {
         output::print_result(check.page());
     }
@@ -202,47 +204,41 @@ impl ProfileCheck {
         Table::new(rows).into()
     }
 
-    fn to_json(&self) -> Value {
-        let mistakes: Vec<Value> = match &self.profile {
-            Err(LoadError::Invalid(error)) => error.mistakes.iter().map(mistake_json).collect(),
+    fn document(&self) -> ProfileCheckDocument<'_> {
+        let mistakes = match &self.profile {
+            Err(LoadError::Invalid(error)) => error.mistakes.iter().map(Mistake::from).collect(),
             Err(LoadError::ChartLookup(error)) => {
-                vec![json!({"path": "chart.ref", "message": error.to_string()})]
+                vec![Mistake { position: None, path: "chart.ref", message: error.to_string() }]
             }
             _ => Vec::new(),
         };
-        let sources: Vec<Value> = self.sources.iter().map(source_json).collect();
-        let stored: Vec<&str> = self.stored_secrets().into_iter().map(SecretKind::key).collect();
+        let definitions = self.definitions.as_ref().map(|(path, checked)| DefinitionsFileCheck {
+            path,
+            holds: checked.as_ref().ok().map(CheckedDefinitions::summary),
+            mistakes: checked.iter().flat_map(|it| &it.mistakes).map(Mistake::from).collect(),
+            message: self.definitions_problem().map(|problem| problem.message),
+        });
+        let sources = self.sources.iter().map(|check| CheckedSource {
+            field: check.name.key(),
+            source: &check.source,
+            usable: check.usable.as_ref().ok().map(Result::is_ok),
+            message: source_error(check),
+        });
 
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "ProfileCheck",
-            "ok": self.failure().is_none(),
-            "path": self.path,
-            "mistakes": mistakes,
-            "warnings": self.warnings(),
-            "definitions": self.definitions_json(),
-            "sources": sources,
-            "secretsFile": {
-                "path": self.secrets_path,
-                "holds": stored,
-                "message": self.secrets.as_ref().err().map(|error| format!("{error:#}")),
-                "tracked": self.is_tracked,
+        ProfileCheckDocument {
+            ok: self.failure().is_none(),
+            path: &self.path,
+            mistakes,
+            warnings: self.warnings(),
+            definitions,
+            sources: sources.collect(),
+            secrets_file: SecretsFileCheck {
+                path: &self.secrets_path,
+                holds: self.stored_secrets().into_iter().map(SecretKind::key).collect(),
+                message: self.secrets.as_ref().err().map(|error| format!("{error:#}")),
+                tracked: self.is_tracked,
             },
-        })
-    }
-
-    fn definitions_json(&self) -> Option<Value> {
-        let (path, checked) = self.definitions.as_ref()?;
-        let mistakes: Vec<Value> = match checked {
-            Ok(checked) => checked.mistakes.iter().map(mistake_json).collect(),
-            Err(_) => Vec::new(),
-        };
-        Some(json!({
-            "path": path,
-            "holds": checked.as_ref().ok().map(CheckedDefinitions::summary),
-            "mistakes": mistakes,
-            "message": self.definitions_problem().map(|problem| problem.message),
-        }))
+        }
     }
 }
 
@@ -253,16 +249,68 @@ fn source_error(check: &SourceCheck) -> Option<String> {
     }
 }
 
-fn source_json(check: &SourceCheck) -> Value {
-    json!({
-        "field": check.name.key(),
-        "source": check.source,
-        "usable": check.usable.as_ref().ok().map(Result::is_ok),
-        "message": source_error(check),
-    })
+/// The result of `check --offline`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "ProfileCheck", rename_all = "camelCase")]
+pub(crate) struct ProfileCheckDocument<'a> {
+    ok: bool,
+    path: &'a Path,
+    mistakes: Vec<Mistake<'a>>,
+    warnings: Vec<String>,
+    definitions: Option<DefinitionsFileCheck<'a>>,
+    sources: Vec<CheckedSource<'a>>,
+    secrets_file: SecretsFileCheck<'a>,
 }
 
-fn mistake_json(mistake: &Diagnostic) -> Value {
-    let (line, column) = mistake.position.unzip();
-    json!({"line": line, "column": column, "path": mistake.path, "message": mistake.message})
+impl Document for ProfileCheckDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct DefinitionsFileCheck<'a> {
+    path: &'a Path,
+    /// A summary of the content.
+    holds: Option<String>,
+    mistakes: Vec<Mistake<'a>>,
+    message: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct CheckedSource<'a> {
+    field: &'static str,
+    source: &'a str,
+    /// `None` if the source was not tried.
+    usable: Option<bool>,
+    message: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct SecretsFileCheck<'a> {
+    path: &'a Path,
+    /// The names of the stored secrets.
+    holds: Vec<&'static str>,
+    message: Option<String>,
+    /// Whether Git tracks the file. `None` without Git or outside a repository.
+    tracked: Option<bool>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Mistake<'a> {
+    /// Absent if the mistake is not in the file.
+    #[serde(flatten)]
+    position: Option<LineAndColumn>,
+    path: &'a str,
+    message: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LineAndColumn {
+    line: Option<usize>,
+    column: Option<usize>,
+}
+
+impl<'a> From<&'a Diagnostic> for Mistake<'a> {
+    fn from(mistake: &'a Diagnostic) -> Self {
+        let (line, column) = mistake.position.unzip();
+        let position = Some(LineAndColumn { line, column });
+        Self { position, path: &mistake.path, message: mistake.message.clone() }
+    }
 }

@@ -26,8 +26,8 @@ use crate::ui::output;
 use page::Status::{Failed, Passed, Skipped, Unknown};
 use page::{CheckOutcome, CheckReport};
 
-mod files;
-mod page;
+pub(crate) mod files;
+pub(crate) mod page;
 
 /// Check the profile, tools, permissions and storage
 ///
@@ -93,7 +93,7 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     context.stop_if_interrupted()?;
 
     if context.json() {
-        output::print_json(&report.to_json());
+        output::print_json(report.document());
     } else {
         output::print_result(report.page());
     }

@@ -1,12 +1,14 @@
 //! The page of `mqctl check`: one line for each check, and the verdict last.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use strum::Display;
 
 use crate::error;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
 use crate::text::{Style, Text, mqctl, text};
+use crate::ui::document::Document;
 use crate::ui::page::Page;
 
 // The widths of the columns, with the spaces that follow them.
@@ -20,6 +22,28 @@ pub(super) struct CheckReport<'a> {
     pub(super) checks: Vec<(&'static str, CheckOutcome)>,
 }
 
+/// The result of `check`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Check")]
+pub(crate) struct CheckDocument<'a> {
+    context: Option<&'a str>,
+    namespace: &'a str,
+    /// `None` if the default settings were checked.
+    profile: Option<&'a str>,
+    checks: Vec<NamedCheck<'a>>,
+    verdict: Status,
+}
+
+impl Document for CheckDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct NamedCheck<'a> {
+    name: &'a str,
+    #[serde(flatten)]
+    outcome: &'a CheckOutcome,
+}
+
+#[derive(Serialize, JsonSchema)]
 pub(super) struct CheckOutcome {
     status: Status,
     /// The refusal of a policy may have several lines.
@@ -28,8 +52,9 @@ pub(super) struct CheckOutcome {
 }
 
 /// The result of a check, from best to worst.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Display)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Display, Serialize, JsonSchema)]
 #[strum(serialize_all = "lowercase")]
+#[serde(rename = "CheckStatus", rename_all = "lowercase")]
 pub(super) enum Status {
     /// The check does not apply.
     Skipped,
@@ -63,26 +88,18 @@ impl CheckReport<'_> {
         page
     }
 
-    pub(super) fn to_json(&self) -> Value {
-        let mut checks = Vec::new();
-        for (name, outcome) in &self.checks {
-            checks.push(json!({
-                "name": name,
-                "status": outcome.status.to_string(),
-                "message": outcome.message,
-                "hints": outcome.hints,
-            }));
+    pub(super) fn document(&self) -> CheckDocument<'_> {
+        CheckDocument {
+            context: self.target.context.as_deref(),
+            namespace: &self.target.namespace,
+            profile: self.profile,
+            checks: self
+                .checks
+                .iter()
+                .map(|(name, outcome)| NamedCheck { name, outcome })
+                .collect(),
+            verdict: self.verdict(),
         }
-
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Check",
-            "context": self.target.context,
-            "namespace": self.target.namespace,
-            "profile": self.profile,
-            "checks": checks,
-            "verdict": self.verdict().to_string(),
-        })
     }
 
     pub(super) fn exit_code(&self) -> ExitCode {

@@ -16,6 +16,7 @@ use crate::live::state::ClusterState;
 use crate::live::{Live, discovery};
 use crate::profile::Release;
 use crate::rabbitmq::connections;
+use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{ClientId, Flow, Part, QueueSelection, Traffic, TrafficQuery};
 use crate::system::secret::SecretStore;
 use crate::system::units::{count, named};
@@ -172,7 +173,7 @@ fn effects_on_messages(traffic: &Traffic, clients: &[&ClientId]) -> Vec<Text> {
         } else if held > 0 || consumers > 0 {
             let messages = Text::volatile(count(held, "message"));
             let mut line = text!["gives ", messages, format!(" back to {name}")];
-            if queue.kind == "quorum" {
+            if queue.kind == QueueType::Quorum {
                 line.push("; that counts against its delivery limit");
             }
             redeliveries.push(line);

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::commands::options::sampling::SamplingArgs;
 use crate::commands::options::watch::Frame;
@@ -13,12 +14,15 @@ use crate::context::Context;
 use crate::diagnosis::rules::logged;
 use crate::error::exit_code::ExitCode;
 use crate::kube::kubectl;
+use crate::kube::target::Target;
 use crate::live::applications::Applications;
+use crate::live::failed_read::FailedRead;
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::LOG_LINES;
 use crate::rabbitmq::traffic::{Client, ClientId, Counter, Part, QueueSelection, TrafficQuery};
 use crate::system::timestamp::Timestamp;
 use crate::system::units::{count, format_number, format_rate, named};
+use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 
 /// Fewer idle connections or channels are no note, because each publisher that waits has one.
@@ -62,7 +66,7 @@ pub(super) fn run(args: &ClientsListArgs, context: &Context) -> Result<ExitCode>
         }
 
         let frame = if context.json() {
-            Frame::Json(to_json(args, release, &applications))
+            Frame::Json(document(args, release, &applications).into())
         } else {
             Frame::Page(page(args, release, &applications))
         };
@@ -92,26 +96,49 @@ fn measured(args: &ClientsListArgs, applications: &Applications, rate: f64) -> O
     args.sampling.measured(rate).filter(|_| !applications.traffic.lacks_statistics)
 }
 
-fn to_json(args: &ClientsListArgs, release: &Release, applications: &Applications) -> Value {
-    let mut clients = Vec::new();
-    for (ClientId { address, user }, client) in &applications.traffic.clients {
-        let mut entry = json!(client);
-        entry["application"] = json!(applications.addresses.application(address));
-        entry["pod"] = json!(applications.addresses.pod(address));
-        entry["address"] = json!(address);
-        entry["user"] = json!(user);
-        entry["inPerSecond"] = json!(measured(args, applications, client.published_per_second));
-        entry["outPerSecond"] = json!(measured(args, applications, client.delivered_per_second));
-        clients.push(entry);
-    }
+/// The result of `clients list`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ClientList<'a> {
+    target: &'a Target,
+    /// One entry for each address and user.
+    clients: Vec<ListedClient<'a>>,
+    failed_reads: &'a [FailedRead],
+}
 
-    json!({
-        "apiVersion": "mqctl/v1",
-        "kind": "ClientList",
-        "target": release.target,
-        "clients": clients,
-        "failedReads": applications.failed,
-    })
+impl Document for ClientList<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ListedClient<'a> {
+    #[serde(flatten)]
+    id: &'a ClientId,
+    #[serde(flatten)]
+    client: &'a Client,
+    application: String,
+    pod: Option<&'a str>,
+    in_per_second: Option<f64>,
+    out_per_second: Option<f64>,
+}
+
+fn document<'a>(
+    args: &ClientsListArgs,
+    release: &'a Release,
+    applications: &'a Applications,
+) -> ClientList<'a> {
+    let clients = applications.traffic.clients.iter().map(|(id, client)| ListedClient {
+        id,
+        client,
+        application: applications.addresses.application(&id.address),
+        pod: applications.addresses.pod(&id.address),
+        in_per_second: measured(args, applications, client.published_per_second),
+        out_per_second: measured(args, applications, client.delivered_per_second),
+    });
+    ClientList {
+        target: &release.target,
+        clients: clients.collect(),
+        failed_reads: &applications.failed,
+    }
 }
 
 fn page(args: &ClientsListArgs, release: &Release, applications: &Applications) -> Page {

@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 
 pub(crate) mod close;
-mod list;
+pub(crate) mod list;
 
 /// List the connected applications, or close their connections
 ///

@@ -1,17 +1,20 @@
 //! `mqctl connect NAME`
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use zeroize::Zeroizing;
 
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
 use crate::live::credentials::{self, require_terminal};
 use crate::live::observe::permissions::CONNECT_PERMISSIONS;
 use crate::live::observe::{StateQuery, require_permissions_in};
@@ -25,6 +28,7 @@ use crate::system::clock::interruptible_sleep;
 use crate::system::process::{self, Output};
 use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
+use crate::ui::document::Document;
 use crate::ui::{output, spinner};
 use endpoint::{ClientLogin, Endpoint, url_variable};
 use forward::Forwarder;
@@ -113,7 +117,7 @@ pub(crate) fn run(args: &ConnectArgs, context: &Context) -> Result<ExitCode> {
     if args.command.is_empty() || context.globals.dry_run {
         let shown = if args.reveal { login } else { login.without_password() };
         if context.json() {
-            output::print_json(&to_json(&release, &endpoints, shown, ca_file));
+            output::print_json(document(&release, &endpoints, shown, ca_file));
         } else {
             output::print_verbatim(&list_urls(&release, &endpoints, shown, ca_file));
         }
@@ -241,33 +245,56 @@ fn list_urls(
     lines.join("\n")
 }
 
-fn to_json(
-    release: &Release,
+/// The result of `connect`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Connection", rename_all = "camelCase")]
+pub(crate) struct ConnectionDocument<'a> {
+    target: &'a Target,
+    username: &'a str,
+    /// The forwarded ports, by protocol.
+    endpoints: BTreeMap<&'static str, ForwardedPort>,
+    /// Only with `--reveal`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    password: Option<&'a str>,
+    /// Only with `--user`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    vhost: Option<&'a str>,
+    /// The certificate authority, if the brokers use TLS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ca_file: Option<String>,
+}
+
+impl Document for ConnectionDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct ForwardedPort {
+    port: u16,
+    url: String,
+    /// The environment variable in which `connect -- COMMAND` passes the URL.
+    variable: String,
+}
+
+fn document<'a>(
+    release: &'a Release,
     endpoints: &[Endpoint],
-    login: ClientLogin<'_>,
+    login: ClientLogin<'a>,
     ca_file: Option<&Path>,
-) -> Value {
-    let mut connection = json!({
-        "apiVersion": "mqctl/v1",
-        "kind": "Connection",
-        "target": release.target,
-        "username": login.username,
+) -> ConnectionDocument<'a> {
+    let endpoints = endpoints.iter().map(|endpoint| {
+        let port = ForwardedPort {
+            port: endpoint.local.number,
+            url: endpoint.url(login).to_string(),
+            variable: url_variable(endpoint.protocol),
+        };
+        (endpoint.protocol.name(), port)
     });
-    for endpoint in endpoints {
-        connection["endpoints"][endpoint.protocol.name()] = json!({
-            "port": endpoint.local.number,
-            "url": *endpoint.url(login),
-            "variable": url_variable(endpoint.protocol),
-        });
+
+    ConnectionDocument {
+        target: &release.target,
+        username: login.username,
+        endpoints: endpoints.collect(),
+        password: login.password.map(Secret::reveal),
+        vhost: login.vhost,
+        ca_file: ca_file.map(|file| file.display().to_string()),
     }
-    if let Some(password) = login.password {
-        connection["password"] = password.reveal().into();
-    }
-    if let Some(vhost) = login.vhost {
-        connection["vhost"] = vhost.into();
-    }
-    if let Some(file) = ca_file {
-        connection["caFile"] = file.display().to_string().into();
-    }
-    connection
 }

@@ -2,19 +2,22 @@
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::comparison::{self, CredentialComparison};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
 use crate::live::Live;
-use crate::live::credentials::{self, compare, require_terminal};
+use crate::live::credentials::compare::{self, CredentialView, PasswordView};
+use crate::live::credentials::{self, require_terminal};
 use crate::live::observe::StateQuery;
 use crate::operations::credentials::certificate::Certificates;
 use crate::profile::{Profile, Release};
-use crate::system::secret::{Secret, SecretKind, SecretStore};
+use crate::system::secret::{Fingerprint, Secret, SecretKind, SecretStore};
 use crate::text::{mqctl, text};
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
@@ -53,6 +56,73 @@ struct CredentialsReport<'a> {
     reveal: bool,
 }
 
+/// The result of `credentials show`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Credentials")]
+pub(crate) struct CredentialsDocument<'a> {
+    target: &'a Target,
+    /// The secrets on this computer.
+    profile: ShownSecrets<'a>,
+    /// The secrets in mqctl's own Secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster: Option<ShownSecrets<'a>>,
+    /// Why the cluster could not be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    /// Whether all witnesses have the same secrets. Absent if nothing was compared.
+    #[expect(clippy::option_option, reason = "absent and null mean different things")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    agree: Option<Option<bool>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    witnesses: Option<Vec<Witness<'a>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tls: Option<&'a Certificates<'a>>,
+}
+
+impl Document for CredentialsDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ShownSecrets<'a> {
+    erlang_cookie: Option<ShownSecret<'a>>,
+    password: Option<ShownSecret<'a>>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+enum ShownSecret<'a> {
+    Known {
+        fingerprint: String,
+        /// Only with `--reveal`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        value: Option<&'a str>,
+    },
+    /// A broker stores only a hash, so it can only accept or refuse a password.
+    Tested { accepted: bool },
+}
+
+/// What one place reports about the secrets: the profile, mqctl's Secret or a broker.
+#[derive(Serialize, JsonSchema)]
+struct Witness<'a> {
+    who: &'a str,
+    #[serde(flatten)]
+    secrets: ShownSecrets<'a>,
+}
+
+impl<'a> From<&'a CredentialView> for Witness<'a> {
+    fn from(view: &'a CredentialView) -> Self {
+        let known = |it: &Fingerprint| ShownSecret::Known { fingerprint: it.long(), value: None };
+        let password = match &view.password {
+            PasswordView::Unknown => None,
+            PasswordView::Is(fingerprint) => Some(known(fingerprint)),
+            PasswordView::Accepted => Some(ShownSecret::Tested { accepted: true }),
+            PasswordView::Refused => Some(ShownSecret::Tested { accepted: false }),
+        };
+        let erlang_cookie = view.cookie.as_ref().map(known);
+        Self { who: &view.who, secrets: ShownSecrets { erlang_cookie, password } }
+    }
+}
+
 pub(crate) fn run(args: &CredentialsShowArgs, context: &Context) -> Result<ExitCode> {
     let release = context.load(args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
@@ -83,7 +153,7 @@ pub(crate) fn run(args: &CredentialsShowArgs, context: &Context) -> Result<ExitC
         reveal: args.reveal,
     };
     if context.json() {
-        output::print_json(&report.to_json(target));
+        output::print_json(report.document(target));
     } else if args.reveal {
         // A secret must not be wrapped.
         output::print_verbatim(&report.page(profile).to_string());
@@ -134,36 +204,27 @@ impl CredentialsReport<'_> {
         [title.to_owned(), cookie, password]
     }
 
-    fn to_json(&self, target: &Target) -> Value {
-        let mut json = json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Credentials",
-            "target": target,
-            "profile": self.secrets_json(Some(self.local)),
-        });
-        match self.cluster {
-            Ok(secret) => json["cluster"] = self.secrets_json(secret.as_ref()),
-            Err(error) => json["error"] = format!("{error:#}").into(),
+    fn document<'a>(&'a self, target: &'a Target) -> CredentialsDocument<'a> {
+        let cluster = self.cluster.as_ref();
+        CredentialsDocument {
+            target,
+            profile: self.secrets(Some(self.local)),
+            cluster: cluster.ok().map(|secret| self.secrets(secret.as_ref())),
+            error: cluster.err().map(|error| format!("{error:#}")),
+            agree: self.comparison.map(|comparison| comparison.agree),
+            witnesses: self.comparison.map(|it| it.views.iter().map(Witness::from).collect()),
+            tls: self.certificates.as_ref(),
         }
-        if let Some(comparison) = self.comparison {
-            json["agree"] = comparison.agree.into();
-            json["witnesses"] = compare::to_json(&comparison.views);
-        }
-        if let Some(certificates) = &self.certificates {
-            json["tls"] = certificates.to_json();
-        }
-        json
     }
 
-    fn secrets_json(&self, secrets: Option<&SecretStore>) -> Value {
-        let [cookie, password] = cookie_and_password(secrets).map(|secret| match secret {
-            None => Value::Null,
-            Some(secret) if self.reveal => {
-                json!({"fingerprint": secret.fingerprint().long(), "value": secret.reveal()})
-            }
-            Some(secret) => json!({"fingerprint": secret.fingerprint().long()}),
+    fn secrets<'a>(&self, secrets: Option<&'a SecretStore>) -> ShownSecrets<'a> {
+        let [erlang_cookie, password] = cookie_and_password(secrets).map(|secret| {
+            secret.map(|secret| ShownSecret::Known {
+                fingerprint: secret.fingerprint().long(),
+                value: self.reveal.then(|| secret.reveal()),
+            })
         });
-        json!({"erlangCookie": cookie, "password": password})
+        ShownSecrets { erlang_cookie, password }
     }
 }
 

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::context::Context;
 use crate::definitions::changes::{self, Change, ChangeKind};
@@ -17,6 +18,7 @@ use crate::live::refusals::require_ready_pod;
 use crate::live::{Live, discovery};
 use crate::operations::definitions::backup;
 use crate::text::{mqctl, shell};
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
@@ -44,12 +46,17 @@ pub struct DiffArgs {
     pub file: Option<PathBuf>,
 }
 
-/// The differences, and the names of the two sides.
-struct Comparison {
+/// The result of `definitions diff`: the names of the two sides, and their differences.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "DefinitionsDiff")]
+pub(crate) struct DiffDocument {
     old: String,
     new: String,
+    #[serde(rename = "differences")]
     changes: Vec<Change>,
 }
+
+impl Document for DiffDocument {}
 
 pub(crate) fn run(args: &DiffArgs, context: &Context) -> Result<ExitCode> {
     let comparison = match (&args.name, &args.second) {
@@ -57,15 +64,16 @@ pub(crate) fn run(args: &DiffArgs, context: &Context) -> Result<ExitCode> {
         _ => compare_brokers(args, context)?,
     };
 
+    let is_same = comparison.changes.is_empty();
     if context.json() {
-        output::print_json(&comparison.to_json());
+        output::print_json(comparison);
     } else {
         output::print_result(comparison.page());
     }
-    Ok(if comparison.changes.is_empty() { ExitCode::Success } else { ExitCode::ChangesFound })
+    Ok(if is_same { ExitCode::Success } else { ExitCode::ChangesFound })
 }
 
-fn compare_files(old: &Path, new: &Path) -> Result<Comparison> {
+fn compare_files(old: &Path, new: &Path) -> Result<DiffDocument> {
     let is_profile_name = old.extension().is_none() && old.metadata().is_err();
     if is_profile_name {
         let name = shell::path(old);
@@ -82,10 +90,10 @@ fn compare_files(old: &Path, new: &Path) -> Result<Comparison> {
         &Definitions::sorted(read_document(old)?),
         &Definitions::sorted(read_document(new)?),
     );
-    Ok(Comparison { old: old.display().to_string(), new: new.display().to_string(), changes })
+    Ok(DiffDocument { old: old.display().to_string(), new: new.display().to_string(), changes })
 }
 
-fn compare_brokers(args: &DiffArgs, context: &Context) -> Result<Comparison> {
+fn compare_brokers(args: &DiffArgs, context: &Context) -> Result<DiffDocument> {
     let release = discovery::load(context, args.name.as_deref())?;
     let file = match &args.file {
         Some(file) => file.clone(),
@@ -103,10 +111,10 @@ fn compare_brokers(args: &DiffArgs, context: &Context) -> Result<Comparison> {
     for line in desired.left_out.lines() {
         output::print_status(line);
     }
-    Ok(Comparison { old: release.target.path(), new: file.display().to_string(), changes })
+    Ok(DiffDocument { old: release.target.path(), new: file.display().to_string(), changes })
 }
 
-impl Comparison {
+impl DiffDocument {
     fn page(&self) -> Page {
         let Self { old, new, changes } = self;
         if changes.is_empty() {
@@ -125,16 +133,6 @@ impl Comparison {
             "{added} only in {new} (+), {changed} different (~), {removed} only in {old} (-)"
         ));
         page
-    }
-
-    fn to_json(&self) -> Value {
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "DefinitionsDiff",
-            "old": self.old,
-            "new": self.new,
-            "differences": self.changes,
-        })
     }
 
     fn count(&self, kind: ChangeKind) -> usize {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::context::Context;
 use crate::context::operation::OperationKind;
@@ -30,10 +31,11 @@ use crate::rabbitmq::queues::{self, QueueState};
 use crate::system::secret::SecretStore;
 use crate::system::units::named;
 use crate::text::Text;
+use crate::ui::document::Document;
 use crate::ui::output;
 use diff::DiffArgs;
 
-mod diff;
+pub(crate) mod diff;
 
 /// Back up, restore, compare and sync users, queues and policies
 ///
@@ -121,6 +123,20 @@ pub(crate) fn run(args: &DefinitionsArgs, context: &Context) -> Result<ExitCode>
     }
 }
 
+/// The result of `definitions export`.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct DefinitionsExport<'a> {
+    target: &'a Target,
+    file: String,
+    summary: String,
+    /// False in a dry run.
+    written: bool,
+    /// Why the file may be incomplete.
+    warning: Option<String>,
+}
+
+impl Document for DefinitionsExport<'_> {}
+
 fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     let Release { profile, target, .. } = &release;
@@ -154,15 +170,13 @@ fn export(args: &DefinitionsExportArgs, context: &Context) -> Result<ExitCode> {
     let file = file.display().to_string();
     let summary = definitions.summary();
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "DefinitionsExport",
-            "target": target,
-            "file": file,
-            "summary": summary,
-            "written": is_written,
-            "warning": warning,
-        }));
+        output::print_json(DefinitionsExport {
+            target,
+            file,
+            summary,
+            written: is_written,
+            warning,
+        });
     } else {
         let saved = if is_written { "saved" } else { "would save" };
         output::print_result(format!("{saved} {file}: {summary}"));

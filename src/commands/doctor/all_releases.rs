@@ -1,9 +1,10 @@
 //! `mqctl doctor -A`
 
 use anyhow::Result;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
 
-use super::page::{CodeFilter, Diagnosis};
+use super::page::{CodeFilter, Diagnosis, Findings};
 use super::{DoctorArgs, exit_code};
 use crate::context::Context;
 use crate::diagnosis::collect::{DoctorInput, examine};
@@ -11,13 +12,25 @@ use crate::diagnosis::snapshot::Snapshot;
 use crate::error::exit_code::ExitCode;
 use crate::live::credentials;
 use crate::live::discovery::{self, Workload};
-use crate::live::failed_read::{self, FailedRead};
+use crate::live::failed_read::{self, FailedRead, Read};
 use crate::system::units::count;
+use crate::ui::document::{Document, Envelope, Json};
 use crate::ui::output;
 
 /// The exit code is the first of these that any release has.
 const WORST_FIRST: [ExitCode; 3] =
     [ExitCode::ErrorsFound, ExitCode::Unreachable, ExitCode::ChangesFound];
+
+/// The result of `doctor -A`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FindingsList<'a> {
+    #[schemars(with = "Vec<Envelope<Findings<'_>>>")]
+    releases: Vec<Json>,
+    failed_reads: &'a [FailedRead],
+}
+
+impl Document for FindingsList<'_> {}
 
 /// A release that cannot be read does not hide the others.
 pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> Result<ExitCode> {
@@ -25,7 +38,7 @@ pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> 
     let mut failed = Vec::new();
     if workloads.is_restricted {
         let reason = "not permitted: list statefulsets in all namespaces";
-        failed.push(FailedRead::new("other namespaces", reason));
+        failed.push(FailedRead::new(Read::Other("other namespaces".to_owned()), reason));
     }
 
     let mut codes = Vec::new();
@@ -37,7 +50,7 @@ pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> 
         let snapshot = match examined {
             Ok(snapshot) => snapshot,
             Err(error) => {
-                failed.push(FailedRead::from_error(&workload.title(), error));
+                failed.push(FailedRead::from_error(Read::Other(workload.title()), error));
                 continue;
             }
         };
@@ -45,7 +58,7 @@ pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> 
         let diagnosis = Diagnosis::new(&snapshot.target, &snapshot, filter);
         codes.push(exit_code(args, &diagnosis));
         if context.json() {
-            reports.push(diagnosis.to_json());
+            reports.push(diagnosis.document().into());
         } else {
             super::print(context, &diagnosis);
             output::print_result("");
@@ -53,12 +66,7 @@ pub(super) fn run(args: &DoctorArgs, context: &Context, filter: &CodeFilter) -> 
     }
 
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "FindingsList",
-            "releases": reports,
-            "failedReads": failed,
-        }));
+        output::print_json(FindingsList { releases: reports, failed_reads: &failed });
     } else {
         let unhealthy = codes.iter().filter(|code| **code == ExitCode::ErrorsFound).count();
         let releases = count(workloads.all.len(), "release");

@@ -25,7 +25,7 @@ use crate::system::clock;
 use crate::ui::output;
 use page::{CodeFilter, Diagnosis};
 
-mod all_releases;
+pub(crate) mod all_releases;
 pub(crate) mod bundle;
 pub mod page;
 
@@ -109,7 +109,7 @@ pub(crate) fn run(args: &DoctorArgs, context: &Context) -> Result<ExitCode> {
         let secrets = credentials::to_compare(context, &release)?.secrets;
         let input = DoctorInput { release: &release, secrets: &secrets };
         let snapshot = examine_cluster(args, context, &input, &filter)
-            .map_err(|error| unknown(context, "Findings", &release.target, error))?;
+            .map_err(|error| unknown(context, &release.target, error))?;
         (release, snapshot)
     };
     if snapshot.cluster.foreign_chart(&snapshot.profile).is_none() {
@@ -165,7 +165,7 @@ fn examine_cluster(
 
 fn print(context: &Context, diagnosis: &Diagnosis<'_>) {
     if context.json() {
-        output::print_json(&diagnosis.to_json());
+        output::print_json(diagnosis.document());
     } else {
         output::print_result(diagnosis.page());
     }

@@ -1,6 +1,7 @@
 //! The result of `mqctl doctor` with the cause first, and its consequences below it.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use strum::VariantArray as _;
 
 use crate::diagnosis::causes::{FindingGroup, Layer, group_by_cause};
@@ -12,11 +13,13 @@ use crate::error::code::ErrorCode;
 use crate::kube::target::Target;
 use crate::live::applications::NO_STATISTICS;
 use crate::live::failed_read;
+use crate::live::failed_read::FailedRead;
 use crate::live::state::PodState;
 use crate::rabbitmq::{BrokerStatus, not_tested};
 use crate::system::units::count;
 use crate::text::printable::one_line;
 use crate::text::{Style, Text, mqctl, text};
+use crate::ui::document::Document;
 use crate::ui::page::Page;
 
 /// The finding codes that the user selected. If both lists are empty, all findings are shown.
@@ -46,10 +49,37 @@ pub struct Diagnosis<'a> {
     verdict: Verdict,
 }
 
+/// The result of `doctor`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Findings<'a> {
+    target: &'a Target,
+    verdict: Verdict,
+    healthy: bool,
+    failed_reads: &'a [FailedRead],
+    /// The number of rules.
+    checks: usize,
+    /// The layers that could not be checked completely.
+    not_reached: Vec<Layer>,
+    notes: Vec<String>,
+    #[serde(rename = "findings")]
+    groups: &'a [FindingGroup],
+    nodes: Vec<ExaminedBroker<'a>>,
+}
+
+impl Document for Findings<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct ExaminedBroker<'a> {
+    pod: &'a str,
+    running: bool,
+    state: String,
+}
+
 /// Why a layer without a finding was not checked completely.
 #[derive(PartialEq)]
-enum Gap<'a> {
-    FailedReads(Vec<&'a str>),
+enum Gap {
+    FailedReads(Vec<String>),
     OutOfReach(&'static str),
 }
 
@@ -108,35 +138,30 @@ impl<'a> Diagnosis<'a> {
         page
     }
 
-    pub fn to_json(&self) -> Value {
+    pub(super) fn document(&self) -> Findings<'_> {
         let unchecked: Vec<Layer> = self.gaps().into_iter().map(|(layer, _)| layer).collect();
 
         let mut notes = self.notes();
         let failed_reads = failed_read::page(&self.snapshot.failed_reads).to_string();
         notes.extend(failed_reads.lines().map(str::to_owned));
 
-        let mut brokers = Vec::new();
-        for broker in &self.snapshot.brokers {
-            brokers.push(json!({
-                "pod": broker.name(),
-                "running": broker.runs(),
-                "state": broker.state(),
-            }));
-        }
+        let brokers = self.snapshot.brokers.iter().map(|broker| ExaminedBroker {
+            pod: broker.name(),
+            running: broker.runs(),
+            state: broker.state(),
+        });
 
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Findings",
-            "target": self.target,
-            "verdict": self.verdict.word(),
-            "healthy": self.verdict == Verdict::Healthy,
-            "failedReads": self.snapshot.failed_reads,
-            "checks": RULES.len(),
-            "notReached": unchecked,
-            "notes": notes,
-            "findings": self.groups,
-            "nodes": brokers,
-        })
+        Findings {
+            target: self.target,
+            verdict: self.verdict,
+            healthy: self.verdict == Verdict::Healthy,
+            failed_reads: &self.snapshot.failed_reads,
+            checks: RULES.len(),
+            not_reached: unchecked,
+            notes,
+            groups: &self.groups,
+            nodes: brokers.collect(),
+        }
     }
 
     /// Returns each finding as a workflow command, which GitHub Actions shows as an annotation.
@@ -194,7 +219,7 @@ impl<'a> Diagnosis<'a> {
     }
 
     /// Counts the checks of the layers that were read completely, and have no finding.
-    fn add_other_checks(&self, page: &mut Page, gaps: &[(Layer, Gap<'_>)]) {
+    fn add_other_checks(&self, page: &mut Page, gaps: &[(Layer, Gap)]) {
         let has_passed = |layer: &Layer| {
             !self.shown.contains(layer)
                 && !self.hidden.contains(layer)
@@ -211,7 +236,7 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    fn gaps(&self) -> Vec<(Layer, Gap<'a>)> {
+    fn gaps(&self) -> Vec<(Layer, Gap)> {
         let mut gaps = Vec::new();
         for &layer in Layer::VARIANTS {
             if self.findings_of(layer).next().is_some() {
@@ -333,7 +358,7 @@ fn add_finding(page: &mut Page, group: &FindingGroup) {
 }
 
 /// Adjacent layers with the same reason share a line.
-fn add_gaps(page: &mut Page, gaps: &[(Layer, Gap<'_>)]) {
+fn add_gaps(page: &mut Page, gaps: &[(Layer, Gap)]) {
     for group in gaps.chunk_by(|(_, gap), (_, next)| gap == next) {
         let layers = Text::join(group.iter().map(|(layer, _)| layer.to_string()), ", ");
         match &group[0].1 {

@@ -7,20 +7,22 @@ use std::ffi::OsStr;
 use anyhow::Result;
 use clap::builder::{NonEmptyStringValueParser, PossibleValue, TypedValueParser};
 use clap::{Arg, Args, ValueEnum};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::context::Context;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::text::{Command, Style, command_name, mqctl};
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 use crate::ui::screen::Stream;
 use pasted::Explanation;
 
 mod known_failures;
-mod pasted;
+pub(crate) mod pasted;
 pub(crate) mod synonyms;
 
 /// The page of `mqctl help profile`.
@@ -82,12 +84,61 @@ pub(crate) fn run(args: &ExplainArgs, context: &Context) -> Result<ExitCode> {
 
     match ErrorCode::from_str(&query, true) {
         Ok(code) if context.json() => {
-            output::print_json(&code.to_json());
+            output::print_json(CodePage::new(code));
         }
         Ok(code) => output::print_prose(&command_name::adapt_page(code.page()), Stream::Stdout),
         Err(_) => search(&query)?.print(context),
     }
     Ok(ExitCode::Success)
+}
+
+/// The result of `explain CODE`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Explanation")]
+pub(crate) struct CodePage {
+    code: ErrorCode,
+    title: &'static str,
+    sections: PageSections,
+}
+
+impl Document for CodePage {}
+
+#[derive(Serialize, JsonSchema)]
+struct PageSections {
+    meaning: String,
+    evidence: String,
+    risk: String,
+    remedy: String,
+    source: String,
+}
+
+impl CodePage {
+    fn new(code: ErrorCode) -> Self {
+        let sections = PageSections {
+            meaning: code.section("What it means"),
+            evidence: code.section("How mqctl knows"),
+            risk: code.section("Why it matters"),
+            remedy: code.section("What to do"),
+            source: code.section("Source"),
+        };
+        Self { code, title: code.title(), sections }
+    }
+}
+
+/// The result of `explain` without arguments, or with words to search for.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Codes<'a> {
+    codes: Vec<CodeTitle>,
+    /// The commands that show more, or that do what the words name.
+    next: &'a [Command],
+}
+
+impl Document for Codes<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct CodeTitle {
+    code: ErrorCode,
+    title: &'static str,
 }
 
 struct SearchResult {
@@ -99,7 +150,8 @@ struct SearchResult {
 impl SearchResult {
     fn print(&self, context: &Context) {
         if context.json() {
-            output::print_json(&self.to_json());
+            let codes = self.codes.iter().map(|&code| CodeTitle { code, title: code.title() });
+            output::print_json(Codes { codes: codes.collect(), next: &self.next });
         } else {
             output::print_result(self.page());
         }
@@ -112,12 +164,6 @@ impl SearchResult {
             page.labeled(Style::Label, "see:", command.clone());
         }
         page
-    }
-
-    fn to_json(&self) -> Value {
-        let codes: Value =
-            self.codes.iter().map(|code| json!({"code": code, "title": code.title()})).collect();
-        json!({"apiVersion": "mqctl/v1", "kind": "Codes", "codes": codes, "next": self.next})
     }
 }
 

@@ -5,8 +5,8 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::json;
 
 use super::known_failures;
 use crate::context::Context;
@@ -17,6 +17,7 @@ use crate::rabbitmq::log::events;
 use crate::system::character_codes;
 use crate::system::secret::detector::contains_secret;
 use crate::text::{Style, Text, mqctl, text};
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
@@ -52,7 +53,9 @@ fn is_stdin_redirected() -> bool {
 }
 
 /// What mqctl can say about a pasted text.
-pub(super) struct Explanation {
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Diagnosis")]
+pub(crate) struct Explanation {
     /// The lines that contained lists of character codes, with texts in their place.
     decoded: Vec<String>,
     failures: Vec<KnownFailure>,
@@ -60,7 +63,9 @@ pub(super) struct Explanation {
     unknown: Option<String>,
 }
 
-#[derive(Serialize)]
+impl Document for Explanation {}
+
+#[derive(Serialize, JsonSchema)]
 struct KnownFailure {
     code: ErrorCode,
     title: &'static str,
@@ -126,20 +131,14 @@ impl Explanation {
     }
 
     /// Returns exit code 1 if mqctl can say nothing about the text.
-    pub(super) fn print(&self, context: &Context) -> ExitCode {
+    pub(super) fn print(self, context: &Context) -> ExitCode {
+        let exit_code = if self.is_empty() { ExitCode::Failed } else { ExitCode::Success };
         if context.json() {
-            output::print_json(&json!({
-                "apiVersion": "mqctl/v1",
-                "kind": "Diagnosis",
-                "decoded": self.decoded,
-                "failures": self.failures,
-                "unknown": self.unknown,
-            }));
+            output::print_json(self);
         } else {
             output::print_result(self.page());
         }
-
-        if self.is_empty() { ExitCode::Failed } else { ExitCode::Success }
+        exit_code
     }
 
     fn page(&self) -> Page {

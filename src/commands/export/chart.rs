@@ -4,11 +4,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
 
-use crate::chart::{self, BUILTIN_VERSION, EmbeddedChart};
+use crate::chart::{self, BUILTIN_VERSION, ChartIdentity, EmbeddedChart};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
@@ -46,6 +48,29 @@ pub struct ChartExportArgs {
     pub operator: bool,
 }
 
+/// The result of `chart export`.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ChartExport<'a> {
+    path: &'a Path,
+    /// False in a dry run.
+    written: bool,
+    version: &'static str,
+    digest: String,
+    files: Vec<&'static Path>,
+}
+
+impl Document for ChartExport<'_> {}
+
+/// The result of `chart values`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ChartValues {
+    chart: ChartIdentity<'static>,
+    values_yaml: &'static str,
+}
+
+impl Document for ChartValues {}
+
 pub(crate) fn run(args: &ChartArgs, context: &Context) -> Result<ExitCode> {
     let ChartCommand::Export(args) = &args.command else {
         show_values(context);
@@ -60,15 +85,13 @@ pub(crate) fn run(args: &ChartArgs, context: &Context) -> Result<ExitCode> {
     }
 
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "ChartExport",
-            "path": args.folder,
-            "written": written,
-            "version": BUILTIN_VERSION,
-            "digest": chart.digest(),
-            "files": chart.paths(),
-        }));
+        output::print_json(ChartExport {
+            path: &args.folder,
+            written,
+            version: BUILTIN_VERSION,
+            digest: chart.digest(),
+            files: chart.paths(),
+        });
     } else {
         output::print_result(page(chart, &args.folder, written));
     }
@@ -91,12 +114,10 @@ fn page(chart: EmbeddedChart, folder: &Path, written: bool) -> Page {
 fn show_values(context: &Context) {
     let values = chart::builtin_values();
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "ChartValues",
-            "chart": chart::in_json(&chart::ChartRef::Builtin, EmbeddedChart::Builtin),
-            "valuesYaml": values,
-        }));
+        output::print_json(ChartValues {
+            chart: ChartIdentity::new(&chart::ChartRef::Builtin, EmbeddedChart::Builtin),
+            values_yaml: values,
+        });
         return;
     }
 

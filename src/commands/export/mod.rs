@@ -2,14 +2,17 @@
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::chart::lookup::LookupPolicy;
+use crate::commands::export::notes::Note;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
+use crate::kube::target::Target;
 use crate::live::Live;
 use crate::live::observe::StateQuery;
 use crate::live::preview::render;
@@ -17,6 +20,7 @@ use crate::live::state::ClusterState;
 use crate::live::state::volume_settings::{self, INITIAL_QUEUE_TYPE};
 use crate::profile::Release;
 use crate::system::process::Program;
+use crate::ui::document::Document;
 use crate::ui::output;
 use rendering::Rendering;
 use source::ExportTool;
@@ -77,7 +81,7 @@ pub struct ExportArgs {
     pub offline: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ExportFormat {
     /// A Helm release for Flux, with its source
@@ -148,19 +152,30 @@ fn with_offline_hint(mut error: anyhow::Error) -> anyhow::Error {
     error
 }
 
+/// The result of `export`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Export")]
+pub(crate) struct ExportDocument<'a> {
+    target: &'a Target,
+    format: ExportFormat,
+    /// The exported YAML.
+    content: String,
+    notes: Vec<Note>,
+}
+
+impl Document for ExportDocument<'_> {}
+
 fn print(context: &Context, format: ExportFormat, export: &Export<'_>) {
     let yaml = export.to_yaml();
     let notes = export.notes();
 
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Export",
-            "target": export.release.target,
-            "format": format,
-            "content": yaml,
-            "notes": notes,
-        }));
+        output::print_json(ExportDocument {
+            target: &export.release.target,
+            format,
+            content: yaml,
+            notes,
+        });
         return;
     }
 

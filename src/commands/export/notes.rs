@@ -1,5 +1,6 @@
 //! What mqctl does outside the chart, whether the export has it, and how to get it.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Export;
@@ -9,7 +10,7 @@ use crate::system::secret::{KEYS, SecretKind};
 use crate::text::{Text, mqctl, text};
 use crate::ui::page::Page;
 
-#[derive(Clone, Copy, Serialize)]
+#[derive(Clone, Copy, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 enum NoteKind {
     Included,
@@ -17,7 +18,7 @@ enum NoteKind {
     Warning,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(super) struct Note {
     kind: NoteKind,
     /// A fixed word for scripts.

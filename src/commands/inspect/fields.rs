@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -16,7 +17,7 @@ use crate::system::units::format_duration;
 use crate::system::{secrets_file, yaml};
 
 /// One field, with its origin and its destination.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(super) struct Field {
     pub(super) path: String,
     pub(super) value: Value,
@@ -25,7 +26,7 @@ pub(super) struct Field {
     pub(super) passed_as: FieldDestination,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 pub(super) enum FieldOrigin {
     Profile {
@@ -65,7 +66,7 @@ impl fmt::Display for FieldOrigin {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 pub(super) enum FieldDestination {
     /// The value of the chart at this path.

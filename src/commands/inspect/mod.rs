@@ -50,7 +50,7 @@ pub(crate) fn run(args: &InspectArgs, context: &Context) -> Result<ExitCode> {
     };
 
     if context.json() {
-        output::print_json(&inspection.to_json());
+        output::print_json(inspection.document());
     } else {
         output::print_result(inspection.page());
     }

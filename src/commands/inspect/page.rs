@@ -1,15 +1,22 @@
 //! The page of `mqctl inspect`, as text and as JSON.
 
-use serde::Serialize;
-use serde_json::{Value, json};
+use std::path::Path;
 
-use crate::chart::{self, ChartRef};
-use crate::diagnosis::lint::{self, LintWarning};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::fields::Field;
+use crate::chart::{ChartIdentity, ChartRef};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::lint;
 use crate::kube::objects;
+use crate::kube::target::Target;
 use crate::live::preview::profile_objects::ObjectSource;
 use crate::profile::helm::overrides;
 use crate::profile::{Layers, Profile, Release};
 use crate::system::secret::{self, SecretStore};
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::{Page, Table};
 
@@ -31,7 +38,27 @@ pub(super) struct TargetOverrides {
     pub(super) namespace: bool,
 }
 
-#[derive(Serialize)]
+/// The result of `inspect`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Inspection")]
+pub(crate) struct InspectionDocument<'a> {
+    target: &'a Target,
+    profile: &'a Path,
+    chart: ChartIdentity<'a>,
+    image: String,
+    fields: Vec<Field>,
+    /// The values for the chart, with secrets masked.
+    values: Value,
+    objects: Vec<Object>,
+    /// Whether Helm rendered the objects.
+    rendered: bool,
+    forecast: Vec<Finding>,
+    warnings: Vec<String>,
+}
+
+impl Document for InspectionDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct Object {
     kind: String,
@@ -46,29 +73,29 @@ impl Object {
 }
 
 impl Inspection<'_> {
-    pub(super) fn to_json(&self) -> Value {
+    pub(super) fn document(&self) -> InspectionDocument<'_> {
         let Profile { path, chart, embedded, exported, .. } = &self.release.profile;
         let chart = match exported {
-            Some(copy) => {
-                json!({"ref": copy.reference, "version": copy.version, "digest": copy.digest})
-            }
-            None => chart::in_json(chart, *embedded),
+            Some(copy) => ChartIdentity::Embedded {
+                r#ref: &copy.reference,
+                version: &copy.version,
+                digest: copy.digest.clone(),
+            },
+            None => ChartIdentity::new(chart, *embedded),
         };
 
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Inspection",
-            "target": &self.release.target,
-            "profile": path,
-            "chart": chart,
-            "image": self.image(),
-            "fields": self.fields(),
-            "values": self.masked_values(),
-            "objects": self.objects(),
-            "rendered": matches!(self.rendered, ObjectSource::ByHelm(_)),
-            "forecast": lint::to_json(&self.forecast()),
-            "warnings": self.warnings(),
-        })
+        InspectionDocument {
+            target: &self.release.target,
+            profile: path,
+            chart,
+            image: self.image(),
+            fields: self.fields(),
+            values: self.masked_values(),
+            objects: self.objects(),
+            rendered: matches!(self.rendered, ObjectSource::ByHelm(_)),
+            forecast: self.forecast(),
+            warnings: self.warnings(),
+        }
     }
 
     pub(super) fn page(&self) -> Page {
@@ -119,7 +146,7 @@ impl Inspection<'_> {
     }
 
     /// Returns the risks that mqctl finds in the rendered objects.
-    fn forecast(&self) -> Vec<LintWarning> {
+    fn forecast(&self) -> Vec<Finding> {
         match &self.rendered {
             ObjectSource::ByHelm(objects) => lint::of_profile(self.release, objects),
             _ => Vec::new(),

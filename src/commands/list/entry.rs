@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::listed::Listed;
@@ -36,7 +37,7 @@ impl LocalProfile {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum ManagedBy {
     /// A profile on this computer describes the release.
@@ -50,7 +51,7 @@ pub(super) enum ManagedBy {
 }
 
 /// What exists of a release.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum State {
     Installed,
@@ -63,7 +64,7 @@ pub(super) enum State {
     NotInstalled,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ListedRelease {
     namespace: String,

@@ -9,7 +9,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::{Owner, rabbitmq_cluster};
 use crate::kube::target::{INSTANCE, Target};
 use crate::live::discovery::Workloads;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::system::process::{CommandOutput, CommandSpec};
 
 /// These show releases without a StatefulSet.
@@ -31,7 +31,7 @@ pub(super) fn parse(kind: &str, reply: &CommandOutput) -> Result<Vec<Listed>, Fa
 
     match serde_json::from_str::<List>(&reply.stdout) {
         Ok(list) if reply.success() => Ok(list.items),
-        _ => Err(FailedRead::from_reply(&format!("kubectl get {kind}"), reply)),
+        _ => Err(FailedRead::from_reply(Read::Other(format!("kubectl get {kind}")), reply)),
     }
 }
 

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::{Serialize, Serializer};
+use serde_json::Value;
 
 use crate::commands::options::watch::{Frame, watch};
 use crate::context::Context;
@@ -16,6 +18,7 @@ use crate::live::failed_read::{self, FailedRead};
 use crate::profile::{self, draft};
 use crate::system::process::{CommandOutput, CommandSpec, Program};
 use crate::text::{Style, mqctl, text};
+use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 use entry::{ListedRelease, LocalProfile, State};
 use listed::KINDS;
@@ -54,13 +57,14 @@ pub(crate) fn run(args: &ListArgs, context: &Context) -> Result<ExitCode> {
     let profiles = local_profiles(context, &target);
 
     if args.watch {
-        return watch(context, &|| Ok(fetch(context, &target, &profiles)?.frame(context)));
+        return watch(context, &|| Ok(fetch(context, &target, &profiles)?.into_frame(context)));
     }
 
     let list = fetch(context, &target, &profiles)?;
     context.stop_if_interrupted()?;
-    list.frame(context).print();
-    Ok(list.exit_code())
+    let exit_code = list.exit_code();
+    list.into_frame(context).print();
+    Ok(exit_code)
 }
 
 fn local_profiles(context: &Context, target: &Target) -> Vec<LocalProfile> {
@@ -156,14 +160,27 @@ fn run_all(context: &Context, calls: &[CommandSpec]) -> Result<Vec<CommandOutput
     context.tools.run_all(calls).into_iter().collect()
 }
 
-struct ReleaseList<'a> {
+/// The result of `list`.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ReleaseList<'a> {
+    #[serde(rename = "context", serialize_with = "context_only")]
+    #[schemars(with = "Option<String>")]
     target: &'a Target,
     /// `None` stands for all namespaces.
     namespaces: Option<Vec<String>>,
     /// The user lacks the permission to read all namespaces.
+    #[serde(rename = "restricted")]
     is_restricted: bool,
+    #[serde(rename = "releases")]
     entries: Vec<ListedRelease>,
+    #[serde(rename = "failedReads")]
     failed: Vec<FailedRead>,
+}
+
+impl Document for ReleaseList<'_> {}
+
+fn context_only<S: Serializer>(target: &Target, serializer: S) -> Result<S::Ok, S::Error> {
+    target.context.serialize(serializer)
 }
 
 impl ReleaseList<'_> {
@@ -202,8 +219,8 @@ impl ReleaseList<'_> {
         if self.failed.is_empty() { ExitCode::Success } else { ExitCode::Unreachable }
     }
 
-    fn frame(&self, context: &Context) -> Frame {
-        if context.json() { Frame::Json(self.to_json()) } else { Frame::Page(self.page()) }
+    fn into_frame(self, context: &Context) -> Frame {
+        if context.json() { Frame::Json(self.into()) } else { Frame::Page(self.page()) }
     }
 
     fn page(&self) -> Page {
@@ -237,17 +254,5 @@ impl ReleaseList<'_> {
 
         page.append(failed_read::page(&self.failed));
         page
-    }
-
-    fn to_json(&self) -> Value {
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "ReleaseList",
-            "context": self.target.context,
-            "namespaces": self.namespaces,
-            "restricted": self.is_restricted,
-            "releases": self.entries,
-            "failedReads": self.failed,
-        })
     }
 }

@@ -1,12 +1,13 @@
 //! Parses the lines of the brokers' logs, skips repeated ones, marks boot phases and masks secrets.
 
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::json;
 
 use super::Level;
 use crate::rabbitmq::{self, BootPhase};
 use crate::system::character_codes;
 use crate::system::secret::SecretStore;
+use crate::ui::document::{Document, Json};
 
 /// The length in bytes from which an unfinished list is shown as it is.
 const LONGEST_LIST: usize = 1 << 16;
@@ -73,7 +74,7 @@ impl Cursor {
 }
 
 /// The severity of a line. Debug and notice count as `Info`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LogLevel {
     #[default]
@@ -90,6 +91,27 @@ impl From<Level> for LogLevel {
         }
     }
 }
+
+/// A line that `logs` prints.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct LogLine<'a> {
+    pod: &'a str,
+    time: &'a str,
+    level: LogLevel,
+    line: String,
+}
+
+impl Document for LogLine<'_> {}
+
+/// `logs` prints this when a broker enters another phase of its boot.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "BootPhase")]
+pub(crate) struct PhaseChange<'a> {
+    pod: &'a str,
+    phase: String,
+}
+
+impl Document for PhaseChange<'_> {}
 
 /// Which lines are shown, and how.
 pub struct LogFilter {
@@ -161,13 +183,7 @@ impl LogFilter {
         if !self.json {
             return format!("── {pod}: {phase} ──");
         }
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "BootPhase",
-            "pod": pod,
-            "phase": phase.to_string(),
-        })
-        .to_string()
+        Json::from(PhaseChange { pod, phase: phase.to_string() }).to_string()
     }
 
     fn format_line(&self, pod: &str, line: &Line, severity: LogLevel) -> String {
@@ -179,15 +195,7 @@ impl LogFilter {
         if !self.json {
             return format!("{pod} | {text}");
         }
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "LogLine",
-            "pod": pod,
-            "time": line.time,
-            "level": severity,
-            "line": text,
-        })
-        .to_string()
+        Json::from(LogLine { pod, time: &line.time, level: severity, line: text }).to_string()
     }
 }
 

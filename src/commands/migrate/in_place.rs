@@ -1,7 +1,9 @@
 //! The answer if the new chart can use the existing volumes: the reasons, the steps, the downtime
 //! and the rollback. mqctl changes nothing here, because the user edits the profile.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
 
 use super::SourceRelease;
 use super::new_release::new_values;
@@ -11,6 +13,7 @@ use crate::error::exit_code::ExitCode;
 use crate::profile::Profile;
 use crate::profile::helm::chart_change::{self, LayoutComparison};
 use crate::text::{Style, Text, mqctl, text};
+use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
 
@@ -31,11 +34,30 @@ pub(super) fn show(
 
     let change = InPlaceChange { before, after: &after, chart, values: values.into(), layouts };
     if context.json() {
-        output::print_json(&change.to_json());
+        let profile = NewChart { chart, values: change.values };
+        output::print_json(Fit { in_place: true, rows: layouts, profile });
     } else {
         output::print_result(change.page(&new.name));
     }
     ExitCode::Success
+}
+
+/// The result of `migrate` if the release can change its chart in place.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Fit<'a> {
+    in_place: bool,
+    rows: &'a [LayoutComparison],
+    /// What to change in the profile.
+    profile: NewChart<'a>,
+}
+
+impl Document for Fit<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct NewChart<'a> {
+    chart: &'a str,
+    values: Value,
 }
 
 struct InPlaceChange<'a> {
@@ -101,21 +123,5 @@ impl InPlaceChange<'_> {
         } else {
             format!("at Service {to} instead of {from}")
         }
-    }
-
-    fn to_json(&self) -> Value {
-        let rows: Vec<Value> = self
-            .layouts
-            .iter()
-            .map(|layout| json!({"what": layout.what, "old": layout.old, "new": layout.new}))
-            .collect();
-
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Fit",
-            "inPlace": true,
-            "rows": rows,
-            "profile": {"chart": self.chart, "values": self.values},
-        })
     }
 }

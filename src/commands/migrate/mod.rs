@@ -30,7 +30,7 @@ use crate::text::{Text, mqctl, text};
 use new_release::NewRelease;
 use old_release::SourceRelease;
 
-mod in_place;
+pub(crate) mod in_place;
 mod new_release;
 pub(crate) mod old_release;
 mod queues;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::Value;
 
 use crate::context::{Context, can_redraw};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, kind_of};
 use crate::system::clock::interruptible_sleep;
+use crate::ui::document::Json;
 use crate::ui::output;
 use crate::ui::page::Page;
 use crate::ui::screen::{self, Stream};
@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(3);
 #[derive(PartialEq)]
 pub(crate) enum Frame {
     Page(Page),
-    Json(Value),
+    Json(Json),
     Error(Page),
 }
 
@@ -65,7 +65,7 @@ impl Frame {
     pub(crate) fn print(&self) -> bool {
         match self {
             Self::Page(page) => output::try_print_result(page.clone()),
-            Self::Json(json) => output::print_json(json),
+            Self::Json(json) => output::print_json(json.clone()),
             Self::Error(page) => {
                 output::print_status_always(page.clone());
                 true

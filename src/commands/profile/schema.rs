@@ -19,6 +19,6 @@ Example:
 pub struct SchemaArgs {}
 
 pub(crate) fn run() -> ExitCode {
-    output::print_json(&profile::schema());
+    output::print_schema(&profile::schema());
     ExitCode::Success
 }

@@ -6,18 +6,22 @@ use std::collections::{BTreeMap, VecDeque};
 
 use anyhow::Result;
 use clap::Args;
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::json;
 
 use crate::commands::options::sampling::SamplingArgs;
 use crate::commands::options::watch::Frame;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
+use crate::kube::target::Target;
 use crate::live::applications::Applications;
+use crate::live::failed_read::FailedRead;
 use crate::profile::Release;
 use crate::rabbitmq::queues::QueueName;
+use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{QueueSelection, QueueTraffic, TrafficQuery};
 use crate::system::units::{count, format_number, format_rate};
+use crate::ui::document::Document;
 use crate::ui::output::format_age;
 use crate::ui::page::{Page, Table};
 
@@ -50,13 +54,13 @@ pub struct QueuesListArgs {
 }
 
 /// A number is `None` if the queue has not answered, or no rates were measured.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct QueueSummary<'a> {
     #[serde(flatten)]
     id: &'a QueueName,
     #[serde(rename = "type")]
-    kind: &'a str,
+    kind: QueueType,
     pub(super) ready: Option<u64>,
     pub(super) unacked: Option<u64>,
     consumers: Option<usize>,
@@ -69,7 +73,7 @@ impl<'a> QueueSummary<'a> {
     pub(super) fn new(queue: &'a QueueTraffic, sampling: &SamplingArgs) -> Self {
         Self {
             id: &queue.id,
-            kind: &queue.kind,
+            kind: queue.kind,
             ready: queue.counts.map(|counts| counts.ready),
             unacked: queue.counts.map(|counts| counts.unacked),
             consumers: queue.counts.map(|counts| counts.consumers),
@@ -84,7 +88,7 @@ impl<'a> QueueSummary<'a> {
         match (self.ready, self.seconds_until_empty) {
             (None, _) => "no answer".to_owned(),
             (Some(0), _) => String::new(),
-            _ if self.kind == "stream" || self.in_per_second.is_none() => String::new(),
+            _ if self.kind == QueueType::Stream || self.in_per_second.is_none() => String::new(),
             (_, Some(seconds)) => format_age(seconds),
             (_, None) => "never".to_owned(),
         }
@@ -93,6 +97,19 @@ impl<'a> QueueSummary<'a> {
 
 /// The last numbers of messages of each queue.
 type History = BTreeMap<QueueName, VecDeque<u64>>;
+
+/// The result of `queues list`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct QueueList<'a> {
+    target: &'a Target,
+    /// The number of all queues, including those that aren't listed.
+    total: usize,
+    queues: Vec<QueueSummary<'a>>,
+    failed_reads: &'a [FailedRead],
+}
+
+impl Document for QueueList<'_> {}
 
 pub(super) fn run(args: &QueuesListArgs, context: &Context) -> Result<ExitCode> {
     let queues = if args.all { QueueSelection::All } else { QueueSelection::Active };
@@ -109,14 +126,13 @@ pub(super) fn run(args: &QueuesListArgs, context: &Context) -> Result<ExitCode> 
         let summaries: Vec<_> =
             queues.iter().map(|queue| QueueSummary::new(queue, &args.sampling)).collect();
         let frame = if context.json() {
-            Frame::Json(json!({
-                "apiVersion": "mqctl/v1",
-                "kind": "QueueList",
-                "target": release.target,
-                "total": applications.traffic.queue_count,
-                "queues": summaries,
-                "failedReads": applications.failed,
-            }))
+            let list = QueueList {
+                target: &release.target,
+                total: applications.traffic.queue_count,
+                queues: summaries,
+                failed_reads: &applications.failed,
+            };
+            Frame::Json(list.into())
         } else {
             Frame::Page(page(args, release, &applications, &summaries, &history.borrow()))
         };
@@ -182,7 +198,7 @@ fn table(queues: &[QueueSummary<'_>], history: Option<&History>) -> Table {
 
         let mut row = vec![queue.id.name.clone()];
         row.extend(has_vhosts.then(|| queue.id.vhost.clone()));
-        row.push(queue.kind.to_owned());
+        row.push(queue.kind.to_string());
         row.extend(numbers.map(|number| number.unwrap_or_else(|| "-".to_owned())));
         row.extend(history.map(|history| curve(&history[queue.id])));
         row.push(queue.empty_in());

@@ -12,6 +12,7 @@ use crate::profile::Release;
 use crate::rabbitmq::messages::{self, Depth, QueueFacts, QueueSearch};
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::QueueName;
+use crate::rabbitmq::queues::QueueType;
 use crate::text::mqctl;
 
 /// A classic queue or a quorum queue that answers.
@@ -63,11 +64,11 @@ impl<'a> Candidates<'a> {
             Failure::new(ErrorKind::Unreachable, format!("queue {name} does not answer"))
                 .hint(mqctl!["doctor", self.release.profile.name])
         };
-        let facts =
-            queues.iter().find(|queue| queue.vhost == name.vhost && queue.name == name.name);
+        let facts = queues.iter().find(|queue| queue.id == name);
         let facts = facts.ok_or_else(silent)?.clone();
-        if !matches!(facts.kind.as_str(), "classic" | "quorum") {
-            let kind = if facts.kind == "stream" { "a stream" } else { "of a special type" };
+        if !matches!(facts.kind, QueueType::Classic | QueueType::Quorum) {
+            let kind =
+                if facts.kind == QueueType::Stream { "a stream" } else { "of a special type" };
             let message = format!("{name} is {kind}; this command needs a classic or quorum queue");
             return Err(Failure::new(ErrorKind::Usage, message));
         }

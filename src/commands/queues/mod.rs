@@ -6,13 +6,13 @@ use clap::{Args, Subcommand};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 
-mod list;
+pub(crate) mod list;
 mod live_queue;
-mod move_messages;
-mod peek;
-mod purge;
+pub(crate) mod move_messages;
+pub(crate) mod peek;
+pub(crate) mod purge;
 mod selection;
-mod show;
+pub(crate) mod show;
 
 /// List queues, and show, move or delete their messages
 ///

@@ -2,14 +2,15 @@
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::live_queue::{Candidates, LiveQueue};
 use super::selection::{QueueArgs, require_name};
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::Execution;
-use crate::engine::report::TaskOutput;
+use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Loss, Plan, Step, Task, lease};
 use crate::error::exit_code::ExitCode;
 use crate::kube::op::Op;
@@ -91,10 +92,21 @@ impl Task for Purge {
     }
 }
 
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct PurgeCount {
+    purged: u64,
+    /// The ready messages that remain. `None` if the queue did not answer.
+    left: Option<u64>,
+}
+
+impl ReportSection for PurgeCount {
+    const KEY: &'static str = "messages";
+}
+
 impl TaskOutput for PurgeResult {
-    fn to_json(&self) -> Option<(&'static str, Value)> {
+    fn section(&self) -> Option<Section> {
         let left = self.left.map(|depth| depth.ready);
-        Some(("messages", json!({"purged": self.purged, "left": left})))
+        Some(Section::new(&PurgeCount { purged: self.purged, left }))
     }
 
     fn result(&self) -> Option<Page> {

@@ -9,8 +9,7 @@ use crate::rabbitmq::queues::QueueName;
 use crate::system::units::named;
 use crate::text::printable::one_line;
 
-/// `[NAME] QUEUE [--vhost VHOST]`. A command that changes the queue adds [`require_name`]; the
-/// others are in `NAME_IS_OPTIONAL`.
+/// `[NAME] QUEUE [--vhost VHOST]`. A command that changes the queue adds [`require_name`].
 #[derive(Debug)]
 pub struct QueueArgs {
     pub name: Option<String>,

@@ -1,11 +1,13 @@
 //! `mqctl queues show NAME QUEUE`
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::list::QueueSummary;
 use super::selection::{QueueArgs, select};
@@ -14,13 +16,16 @@ use crate::commands::options::watch::Frame;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::target::Target;
 use crate::live::applications::Applications;
+use crate::live::failed_read::FailedRead;
 use crate::profile::Release;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queues::QueueName;
 use crate::rabbitmq::traffic::{Count, Flow, Part, QueueSelection, QueueTraffic, TrafficQuery};
 use crate::system::units::{count, format_number, format_rate};
 use crate::text::mqctl;
+use crate::ui::document::Document;
 use crate::ui::output::format_bytes;
 use crate::ui::page::{Page, Table};
 
@@ -43,7 +48,7 @@ pub struct QueuesShowArgs {
 }
 
 /// An application that publishes to the queue, or consumes from it.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct Participant<'a> {
     application: String,
@@ -55,6 +60,37 @@ struct Participant<'a> {
     consumers: usize,
     prefetch: u64,
     unacked: u64,
+}
+
+/// The result of `queues show`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Queue", rename_all = "camelCase")]
+pub(crate) struct QueueDocument<'a> {
+    target: &'a Target,
+    queue: QueueSummary<'a>,
+    bytes: u64,
+    publishers: Vec<Participant<'a>>,
+    consumers: Vec<Participant<'a>>,
+    policies: &'a [String],
+    settings: &'a BTreeMap<String, Value>,
+    bindings: Vec<QueueBinding<'a>>,
+    members: Vec<QueueMember<'a>>,
+    failed_reads: &'a [FailedRead],
+}
+
+impl Document for QueueDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct QueueBinding<'a> {
+    exchange: &'a str,
+    routing_key: &'a str,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct QueueMember<'a> {
+    pod: String,
+    role: &'a str,
 }
 
 struct QueueReport<'a> {
@@ -78,8 +114,11 @@ pub(super) fn run(args: &QueuesShowArgs, context: &Context) -> Result<ExitCode> 
 
         let queue = &applications.traffic.queues[&id];
         let report = QueueReport { release, applications, queue, sampling: &args.sampling };
-        let frame =
-            if context.json() { Frame::Json(report.to_json()) } else { Frame::Page(report.page()) };
+        let frame = if context.json() {
+            Frame::Json(report.document().into())
+        } else {
+            Frame::Page(report.page())
+        };
         Ok((frame, applications.exit_code()))
     })
 }
@@ -142,29 +181,24 @@ impl<'a> QueueReport<'a> {
         self.queue.bindings.iter().filter(|(exchange, _)| !exchange.is_empty())
     }
 
-    fn to_json(&self) -> Value {
-        let bindings: Value = self
-            .bindings()
-            .map(|(exchange, key)| json!({"exchange": exchange, "routingKey": key}))
-            .collect();
+    fn document(&self) -> QueueDocument<'_> {
+        let bindings =
+            self.bindings().map(|(exchange, routing_key)| QueueBinding { exchange, routing_key });
         let members = self.queue.members.iter();
-        let members: Value =
-            members.map(|(broker, role)| json!({"pod": pod_of(broker), "role": role})).collect();
+        let members = members.map(|(broker, role)| QueueMember { pod: pod_of(broker), role });
 
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Queue",
-            "target": self.release.target,
-            "queue": QueueSummary::new(self.queue, self.sampling),
-            "bytes": self.queue.size.bytes,
-            "publishers": self.publishers(),
-            "consumers": self.consumers(),
-            "policies": self.queue.policies,
-            "settings": self.queue.settings,
-            "bindings": bindings,
-            "members": members,
-            "failedReads": self.applications.failed,
-        })
+        QueueDocument {
+            target: &self.release.target,
+            queue: QueueSummary::new(self.queue, self.sampling),
+            bytes: self.queue.size.bytes,
+            publishers: self.publishers(),
+            consumers: self.consumers(),
+            policies: &self.queue.policies,
+            settings: &self.queue.settings,
+            bindings: bindings.collect(),
+            members: members.collect(),
+            failed_reads: &self.applications.failed,
+        }
     }
 
     fn page(&self) -> Page {

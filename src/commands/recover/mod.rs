@@ -23,6 +23,7 @@ use crate::ui::prompt::Interactivity;
 use page::EvidenceReport;
 
 pub mod force_boot;
+pub(crate) mod json;
 mod menu;
 mod page;
 pub mod queues;
@@ -196,9 +197,9 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
 
     let report = EvidenceReport::new(&outage);
     if context.json() {
-        let mut json = report.to_json();
-        json["strategies"] = outage.strategies(None).iter().map(StrategyOption::to_json).collect();
-        output::print_json(&json);
+        let options = outage.strategies(None);
+        let strategies = Some(options.iter().map(json::JudgedStrategy::from).collect());
+        output::print_json(json::EvidenceDocument { strategies, ..report.document() });
     } else {
         output::print_result(report.page());
     }
@@ -219,7 +220,7 @@ fn save_evidence_only(args: &RecoverArgs, context: &Context) -> Result<ExitCode>
 fn print_verdict(context: &Context, outage: &Outage) -> ExitCode {
     let report = EvidenceReport::new(outage);
     if context.json() {
-        output::print_json(&report.to_json());
+        output::print_json(report.document());
     } else {
         output::print_result(report.page());
     }

@@ -4,8 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
+use super::json::{EvidenceDocument, ReadBroker};
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::evidence::reason::Reason;
 use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder, StopRecord};
@@ -13,6 +12,7 @@ use crate::diagnosis::evidence::{BrokerEvidence, Conclusion, Evidence, Quorum, R
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::verdict::Verdict;
 use crate::kube::target::Target;
+use crate::live::failed_read::Read;
 use crate::live::failed_read::{self, FailedRead};
 use crate::operations::recovery::outage::Outage;
 use crate::text::{Style, Text, text};
@@ -105,26 +105,22 @@ impl<'a> EvidenceReport<'a> {
         page
     }
 
-    pub(crate) fn to_json(&self) -> Value {
-        let nodes: Vec<Value> =
-            self.evidence.nodes.iter().map(|node| node_json(node, self.evidence)).collect();
-        let warnings: Vec<String> = self.warnings().iter().map(Fact::in_one_line).collect();
-
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Evidence",
-            "target": self.target,
-            "taken": self.evidence.taken,
-            "verdict": self.verdict().word(),
-            "healthy": self.verdict() == Verdict::Healthy,
-            "failedReads": self.failed,
-            "nodes": nodes,
-            "keptIn": self.saved_in,
-            "helperPods": self.readers,
-            "warnings": warnings,
-            "message": self.conclusion().first().map(Fact::in_one_line),
-            "evidence": conclusion_json(self.evidence),
-        })
+    pub(super) fn document(&self) -> EvidenceDocument<'_> {
+        let evidence = self.evidence;
+        EvidenceDocument {
+            target: self.target,
+            taken: evidence.taken,
+            verdict: self.verdict(),
+            healthy: self.verdict() == Verdict::Healthy,
+            failed_reads: self.failed,
+            nodes: evidence.nodes.iter().map(|node| ReadBroker::new(node, evidence)).collect(),
+            kept_in: self.saved_in,
+            helper_pods: self.readers,
+            warnings: self.warnings().iter().map(Fact::in_one_line).collect(),
+            message: self.conclusion().first().map(Fact::in_one_line),
+            evidence: evidence.into(),
+            strategies: None,
+        }
     }
 
     /// Such as `down · CHART · Mnesia · 3 of 3 brokers read`.
@@ -227,7 +223,7 @@ impl<'a> EvidenceReport<'a> {
             let Some(why) = &node.unread else { continue };
             warnings.push(Fact::new("not read", format!("{}: {why}", node.pod)));
             // That line already names the failed reads of this broker.
-            failed.retain(|failed| !failed.read.ends_with(&format!(" {}", node.pod)));
+            failed.retain(|failed| failed.read != Read::Broker(node.pod.clone()));
         }
         for FailedRead { read, reason, .. } in failed {
             warnings.push(Fact::new("not read", format!("{read}: {reason}")));
@@ -406,60 +402,4 @@ fn quorum_facts(quorum: &Quorum, why: String) -> Vec<Fact> {
         format!("{}: their logs can be compared while they wait", quorum.with_data.join(" or "))
     };
     vec![Fact::new("newest", newest), Fact::new("why", why)]
-}
-
-fn conclusion_json(evidence: &Evidence) -> Value {
-    let mut conclusion = match &evidence.conclusion {
-        Conclusion::Running(nodes) => json!({"kind": "running", "nodes": nodes}),
-        Conclusion::Mnesia(order) => order_json(order),
-        Conclusion::Khepri(quorum) => quorum_json(quorum),
-        Conclusion::Blank => json!({"kind": "blank"}),
-        Conclusion::Mixed => json!({"kind": "mixed"}),
-        Conclusion::Unread => json!({"kind": "unread"}),
-    };
-
-    let Reason { code, message } = Reason::of(evidence);
-    conclusion["why"] = json!({"code": code, "message": message});
-    conclusion
-}
-
-fn order_json(order: &ShutdownOrder) -> Value {
-    let pair = |(first, then): &(String, String)| json!({"first": first, "then": then});
-    json!({
-        "kind": "mnesia",
-        "confidence": order.confidence.word(),
-        "winner": order.newest.first(),
-        "runnerUp": order.runner_up(),
-        "newest": order.newest,
-        "lowestName": order.lowest,
-        "lowestMayBeNewest": order.newest.contains(&order.lowest),
-        "togetherIsSafe": order.together_is_safe(),
-        "stoppedBefore": order.before.iter().map(pair).collect::<Vec<_>>(),
-        "contradictions": order.contradictions.iter().map(pair).collect::<Vec<_>>(),
-    })
-}
-
-fn quorum_json(quorum: &Quorum) -> Value {
-    json!({
-        "kind": "khepri",
-        "members": quorum.members,
-        "there": quorum.with_data,
-        "majority": quorum.majority(),
-        "confidence": quorum.confidence().word(),
-        "winner": quorum.with_data.first(),
-        "runnerUp": quorum.with_data.get(1),
-    })
-}
-
-fn node_json(node: &BrokerEvidence, evidence: &Evidence) -> Value {
-    json!({
-        "pod": node.pod,
-        "state": node.state,
-        "running": node.runs,
-        "startedAt": node.started,
-        "origin": node.origin,
-        "reading": node.reading,
-        "unread": node.unread,
-        "countedBy": evidence.known_as_member_by(&node.pod),
-    })
 }

@@ -10,7 +10,7 @@ use crate::engine::Impact;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
 use crate::live::credentials;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::operations::backup::offer;
 use crate::operations::recovery::outage::Outage;
 use crate::operations::recovery::queues::planner::repair_queues;
@@ -32,16 +32,16 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
     let cluster = match queues::read(&reply).and_then(|cluster| cluster.require_answers_of(pods)) {
         Ok(cluster) => cluster,
         Err(reason) => {
-            let read =
-                FailedRead::new("queues", reason).hint(mqctl!["doctor", release.profile.name]);
+            let read = FailedRead::new(Read::Other("queues".to_owned()), reason)
+                .hint(mqctl!["doctor", release.profile.name]);
             outage.readings.failed.push(read);
             return Ok(print_verdict(context, &outage));
         }
     };
 
     let timeout = context.timeout_or(release.profile.timeouts.boot);
-    let answers = &outage.health.answers;
-    let Some(mut plan) = repair_queues(release, state, &cluster, answers, may_empty, timeout)?
+    let health = &outage.health;
+    let Some(mut plan) = repair_queues(release, state, &cluster, health, may_empty, timeout)?
     else {
         return Ok(print_verdict(context, &outage));
     };
@@ -51,7 +51,7 @@ pub(crate) fn run(context: &Context, mut outage: Outage, may_empty: bool) -> Res
 
     let faults = queue_faults::find(&cluster, &state.expected_pods(&release.names));
     let mut page = Page::from("all brokers run, but need a repair");
-    let of_brokers = outage.health.problems.iter().filter(|problem| {
+    let of_brokers = health.problems.iter().filter(|problem| {
         problem.code != ErrorCode::NotReady && !QUEUE_CODES.contains(&problem.code)
     });
     page.lines(of_brokers.map(|problem| format!("  {}", problem.title)));

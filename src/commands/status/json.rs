@@ -1,117 +1,197 @@
 //! The JSON that `status` prints.
 
-use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
-use super::report::StatusReport;
-use crate::diagnosis::drift;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::last_backup::LastBackup;
+use super::report::{Phase, StatusReport};
+use crate::diagnosis::drift::DriftEntry;
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::verdict::Verdict;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::Service;
-use crate::live::state::external_service::ExternalAddress;
-use crate::live::state::{ScaledToZero, Unfinished};
+use crate::kube::target::Target;
+use crate::live::failed_read::FailedRead;
+use crate::live::state::external_service::{ExternalAddress, ServiceSummary};
+use crate::live::state::{ScaledToZero, StoppedBy, Unfinished};
+use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::queue_report::QueueSize;
+use crate::rabbitmq::queues::QueueState;
+use crate::rabbitmq::traffic::Activity;
+use crate::text::Command;
+use crate::ui::document::Document;
+
+/// The result of `status`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Status", rename_all = "camelCase")]
+pub(crate) struct StatusDocument<'a> {
+    target: &'a Target,
+    verdict: Verdict,
+    state: Phase,
+    /// What keeps the release from being healthy.
+    problems: &'a [Finding],
+    /// These don't change the verdict.
+    warnings: Vec<StatusWarning<'a>>,
+    failed_reads: &'a [FailedRead],
+    release: Option<HelmRevision<'a>>,
+    nodes: Vec<BrokerState<'a>>,
+    volumes: Vec<VolumeState<'a>>,
+    scaled_to_zero: Option<StoppedBy<'a>>,
+    /// The Service that `mqctl expose` created.
+    exposed: Option<ExposedService<'a>>,
+    exposed_by_chart: Vec<ExposedService<'a>>,
+    locked_by: Option<LockHolder<'a>>,
+    unfinished: Option<Unfinished>,
+    /// The strategy of an unfinished recovery.
+    recovery: Option<String>,
+    rebuild_interrupted: bool,
+    last_backup: &'a LastBackup,
+    /// The objects in Helm's record whose API version Kubernetes has removed.
+    outdated_record: Vec<String>,
+    drift: Vec<DriftEntry<'a>>,
+    queues: Option<u64>,
+    queue_states: Option<&'a BTreeMap<QueueState, u64>>,
+    largest_queues: &'a [QueueSize],
+    messages: MessageTotals,
+    clients: Option<Activity>,
+    credentials_agree: Option<bool>,
+}
+
+impl Document for StatusDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct StatusWarning<'a> {
+    code: ErrorCode,
+    message: &'a str,
+    evidence: &'a [String],
+    fix: Command,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct HelmRevision<'a> {
+    revision: &'a str,
+    status: &'a str,
+    chart: &'a str,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct BrokerState<'a> {
+    pod: &'a str,
+    state: String,
+    restarts: Option<u64>,
+    broker: Option<&'a BrokerStatus>,
+    /// Why the broker did not answer.
+    message: Option<&'a String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct VolumeState<'a> {
+    name: &'a str,
+    size: String,
+    phase: &'a str,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ExposedService<'a> {
+    #[serde(flatten)]
+    summary: ServiceSummary,
+    source_ranges: &'a [String],
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LockHolder<'a> {
+    holder: &'a str,
+    since: &'a str,
+    /// The holder has stopped renewing the lock.
+    dead: bool,
+}
+
+/// A script could take a partial sum for the total, so both are `None` unless every queue was
+/// counted.
+#[derive(Serialize, JsonSchema)]
+struct MessageTotals {
+    ready: Option<u64>,
+    unacked: Option<u64>,
+}
 
 impl StatusReport<'_> {
-    pub(super) fn to_json(&self) -> Value {
+    pub(super) fn document(&self) -> StatusDocument<'_> {
         let state = &self.state;
-        let release = state.release.get().map(|release| {
-            json!({"revision": release.revision, "status": release.status, "chart": release.chart})
+        let warnings = self.queues.missing_copies.iter().map(|missing| StatusWarning {
+            code: ErrorCode::QqMembers,
+            message: &missing.message,
+            evidence: &missing.details,
+            fix: self.add_members_command(),
         });
-        let locked_by = state.lease.as_ref().map(|lease| {
-            json!({"holder": lease.holder, "since": lease.acquired, "dead": lease.is_expired})
+        let release = state.release.get().map(|release| HelmRevision {
+            revision: &release.revision,
+            status: &release.status,
+            chart: &release.chart,
         });
-        let exposed_by_chart: Value =
-            state.open_services.iter().map(|service| self.service_json(service)).collect();
-
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Status",
-            "target": self.release.target,
-            "verdict": self.verdict.word(),
-            "state": self.phase().to_string(),
-            "problems": self.problems,
-            "failedReads": self.failed,
-            "release": release,
-            "nodes": self.brokers_json(),
-            "scaledToZero": self.scaled_to_zero.as_ref().map(ScaledToZero::to_json),
-            "exposed": self.external_service().map(|service| self.service_json(service)),
-            "exposedByChart": exposed_by_chart,
-            "lockedBy": locked_by,
-            "unfinished": state.unfinished(&self.release.profile).as_ref().map(Unfinished::to_json),
-            "recovery": state.recovery(),
-            "rebuildInterrupted": state.journal.rebuild().is_some(),
-            "lastBackup": self.last_backup.to_json(),
-            "outdatedRecord": self.objects_of_removed_apis(),
-            "drift": drift::to_json(&self.drift),
-            "warnings": self.warnings_json(),
-            "queues": self.queues.total,
-            "queueStates": self.queues.states,
-            "largestQueues": self.queues.largest,
-            "messages": self.messages_json(),
-            "clients": self.activity(),
-            "credentialsAgree": self.credentials_agree(),
-            "volumes": self.volumes_json(),
-        })
-    }
-
-    fn brokers_json(&self) -> Value {
         let pods = self.release.names.pods.iter();
-        pods.zip(&self.answers)
-            .map(|(name, answer)| {
-                json!({
-                    "pod": name,
-                    "state": self.pod_state(name).to_string(),
-                    "restarts": self.pod(name).map(|pod| pod.restarts),
-                    "broker": answer.as_ref().ok(),
-                    "message": answer.as_ref().err(),
-                })
-            })
-            .collect()
-    }
-
-    fn service_json(&self, service: &Service) -> Value {
-        let mut json = match ExternalAddress::from_service(service, &self.state.nodes) {
-            Some(address) => address.to_json(&self.release.profile.credentials.username),
-            None => json!({
-                "type": service.service_type(),
-                "addresses": [],
-                "ports": [],
-                "connections": [],
-            }),
+        let nodes = pods.zip(&self.answers).map(|(pod, answer)| BrokerState {
+            pod,
+            state: self.pod_state(pod).to_string(),
+            restarts: self.pod(pod).map(|pod| pod.restarts),
+            broker: answer.as_ref().ok(),
+            message: answer.as_ref().err(),
+        });
+        let volumes = state.claims.iter().map(|claim| VolumeState {
+            name: &claim.metadata.name,
+            size: claim.size(),
+            phase: &claim.status.phase,
+        });
+        let locked_by = state.lease.as_ref().map(|lease| LockHolder {
+            holder: &lease.holder,
+            since: &lease.acquired,
+            dead: lease.is_expired,
+        });
+        let is_complete = self.uncounted_queues() == 0;
+        let messages = MessageTotals {
+            ready: self.sum(|broker| broker.ready).filter(|_| is_complete),
+            unacked: self.sum(|broker| broker.unacked).filter(|_| is_complete),
         };
-        json["sourceRanges"] = json!(service.spec.load_balancer_source_ranges);
-        json
-    }
 
-    fn warnings_json(&self) -> Value {
-        let Some(missing) = &self.queues.missing_copies else { return json!([]) };
-        json!([{
-            "code": ErrorCode::QqMembers.to_string(),
-            "message": missing.message,
-            "evidence": missing.details,
-            "fix": self.add_members_command(),
-        }])
-    }
-
-    /// A script could take a partial sum for the total, so that is `null`.
-    fn messages_json(&self) -> Value {
-        if self.uncounted_queues() > 0 {
-            return json!({"ready": null, "unacked": null});
+        StatusDocument {
+            target: &self.release.target,
+            verdict: self.verdict,
+            state: self.phase(),
+            problems: &self.problems,
+            warnings: warnings.collect(),
+            failed_reads: &self.failed,
+            release,
+            nodes: nodes.collect(),
+            volumes: volumes.collect(),
+            scaled_to_zero: self.scaled_to_zero.as_ref().map(ScaledToZero::summary),
+            exposed: self.external_service().map(|service| self.exposed(service)),
+            exposed_by_chart: state.open_services.iter().map(|it| self.exposed(it)).collect(),
+            locked_by,
+            unfinished: state.unfinished(&self.release.profile),
+            recovery: state.recovery(),
+            rebuild_interrupted: state.journal.rebuild().is_some(),
+            last_backup: &self.last_backup,
+            outdated_record: self.objects_of_removed_apis(),
+            drift: self.drift.iter().map(DriftEntry::from).collect(),
+            queues: self.queues.total,
+            queue_states: self.queues.states.as_ref(),
+            largest_queues: &self.queues.largest,
+            messages,
+            clients: self.activity(),
+            credentials_agree: self.credentials_agree(),
         }
-        json!({
-            "ready": self.sum(|broker| broker.ready),
-            "unacked": self.sum(|broker| broker.unacked),
-        })
     }
 
-    fn volumes_json(&self) -> Value {
-        let claims = self.state.claims.iter();
-        claims
-            .map(|claim| {
-                json!({
-                    "name": claim.metadata.name,
-                    "size": claim.size(),
-                    "phase": claim.status.phase,
-                })
-            })
-            .collect()
+    fn exposed<'a>(&self, service: &'a Service) -> ExposedService<'a> {
+        let summary = match ExternalAddress::from_service(service, &self.state.nodes) {
+            Some(address) => address.summary(&self.release.profile.credentials.username),
+            None => ServiceSummary {
+                kind: service.service_type().to_owned(),
+                ..ServiceSummary::default()
+            },
+        };
+        ExposedService { summary, source_ranges: &service.spec.load_balancer_source_ranges }
     }
 }

@@ -1,6 +1,7 @@
 //! The row of `status` about the last backup.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::context::Context;
 use crate::kube::target::Target;
@@ -11,21 +12,27 @@ use crate::system::units::count;
 use crate::text::{Style, Text, mqctl, text};
 use crate::ui::output::format_age;
 
-pub(crate) enum LastBackup {
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged, rename_all_fields = "camelCase")]
+pub(super) enum LastBackup {
     WithMessages {
+        #[serde(flatten)]
         note: BackupNote,
         age_seconds: u64,
     },
-    /// Those on this computer.
-    Definitions(anyhow::Result<Option<SavedDefinitions>>),
+    /// The last export of the definitions on this computer, if there is one.
+    Definitions(Option<SavedDefinitions>),
+    /// The folder of these exports could not be read.
+    Unknown { message: String },
 }
 
 impl LastBackup {
     pub(super) fn of(context: &Context, target: &Target, state: &ClusterState) -> Self {
         let Some(note) = state.journal.last_backup.as_ref().map(BackupNote::without_lineage) else {
-            return Self::Definitions(
-                BackupFolder::of(context, target).and_then(|folder| folder.last()),
-            );
+            return match BackupFolder::of(context, target).and_then(|folder| folder.last()) {
+                Ok(backup) => Self::Definitions(backup),
+                Err(error) => Self::Unknown { message: error.to_string() },
+            };
         };
         let age_seconds = u64::try_from(context.now().as_second() - note.time.0).unwrap_or(0);
         Self::WithMessages { note, age_seconds }
@@ -38,27 +45,15 @@ impl LastBackup {
                 format!("{} ago ({messages}, in {})", format_age(*age_seconds), note.repository)
                     .into()
             }
-            Self::Definitions(Ok(Some(backup))) => {
+            Self::Definitions(Some(backup)) => {
                 text![format_age(backup.age_seconds), " ago (definitions, no messages)"]
             }
-            Self::Definitions(Ok(None)) => {
+            Self::Definitions(None) => {
                 text!["none: ", mqctl!["definitions", "export", profile]]
             }
-            Self::Definitions(Err(error)) => {
-                text![Style::Warning.text("unknown"), format!(": {error}")]
+            Self::Unknown { message } => {
+                text![Style::Warning.text("unknown"), format!(": {message}")]
             }
-        }
-    }
-
-    pub(super) fn to_json(&self) -> Value {
-        match self {
-            Self::WithMessages { note, age_seconds } => {
-                let mut backup = json!(note);
-                backup["ageSeconds"] = json!(age_seconds);
-                backup
-            }
-            Self::Definitions(Ok(backup)) => json!(backup),
-            Self::Definitions(Err(error)) => json!({"message": error.to_string()}),
         }
     }
 }

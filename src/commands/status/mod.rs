@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::definitions::DefinitionsFile;
 use crate::diagnosis::drift;
 use crate::diagnosis::health::checkup::{self, ShowInterim};
+use crate::diagnosis::unknown::unknown;
 use crate::error::Failure;
 use crate::error::exit_code::ExitCode;
 use crate::live::{credentials, discovery};
@@ -17,7 +18,7 @@ use crate::text::{Text, mqctl};
 use crate::ui::screen::{InterimPage, Stream};
 use report::StatusReport;
 
-mod json;
+pub(crate) mod json;
 pub(crate) mod last_backup;
 mod page;
 pub(crate) mod report;
@@ -81,12 +82,13 @@ fn fetch_report<'a>(
         Stream::Stdout.is_screen() && !context.json() && context.globals.verbose == 0;
 
     let checkup =
-        checkup::fetch(context, release, secrets, status, is_for_person.then_some(show_interim))?;
+        checkup::fetch(context, release, secrets, status, is_for_person.then_some(show_interim))
+            .map_err(|error| unknown(context, &release.target, error))?;
     StatusReport::new(context, checkup, secrets, definitions)
 }
 
 fn frame(context: &Context, report: &StatusReport<'_>) -> Frame {
-    if context.json() { Frame::Json(report.to_json()) } else { Frame::Page(report.page()) }
+    if context.json() { Frame::Json(report.document().into()) } else { Frame::Page(report.page()) }
 }
 
 /// Adds a command to an error that names none. An error with a code names `mqctl explain`.

@@ -1,6 +1,8 @@
 //! What `status` has read, and the conclusions that its page and its JSON share.
 
 use anyhow::Result;
+use schemars::JsonSchema;
+use serde::Serialize;
 use strum::Display;
 
 use super::last_backup::LastBackup;
@@ -47,8 +49,9 @@ pub(crate) struct StatusReport<'a> {
 }
 
 /// The state of the release in one word, as Kubernetes and its brokers report it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, Serialize, JsonSchema)]
 #[strum(serialize_all = "lowercase")]
+#[serde(rename_all = "lowercase")]
 pub(super) enum Phase {
     Running,
     /// Some brokers serve clients, or all do but something is wrong.
@@ -57,9 +60,11 @@ pub(super) enum Phase {
     /// Scaled to zero on purpose.
     Stopped,
     Down,
+    #[serde(rename = "not installed")]
     #[strum(serialize = "not installed")]
     NotInstalled,
     /// Another chart has installed the release, and its objects have other names.
+    #[serde(rename = "other chart")]
     #[strum(serialize = "other chart")]
     OtherChart,
 }

@@ -1,13 +1,14 @@
 //! Differences between a release and its profile (drift): in the revision, the objects and the
 //! brokers. Each difference is reported once, with its remedy.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::definitions::Definitions;
 use crate::live::state::ClusterState;
 use crate::profile::{Profile, Release};
 use crate::rabbitmq::{BrokerStatus, Detail, StatusQuery};
-use crate::text::{Style, text};
+use crate::text::{Style, Text, text};
 use crate::ui::page::Page;
 
 pub use difference::{Difference, DriftKind, Remedy};
@@ -105,19 +106,29 @@ pub(crate) fn page(differences: &[Difference]) -> Page {
     page
 }
 
-pub(crate) fn to_json<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> Value {
-    differences
-        .into_iter()
-        .map(|difference| {
-            json!({
-                "kind": difference.kind,
-                "with": difference.kind.side(),
-                "subject": difference.subject,
-                "desired": difference.desired,
-                "found": difference.found,
-                "message": difference.message,
-                "fix": difference.remedy.to_paste(),
-            })
-        })
-        .collect()
+/// A difference between the profile and the cluster.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct DriftEntry<'a> {
+    kind: DriftKind,
+    /// What the profile was compared with.
+    with: &'static str,
+    subject: &'a str,
+    desired: Option<&'a str>,
+    found: Option<&'a str>,
+    message: &'a str,
+    fix: Text,
+}
+
+impl<'a> From<&'a Difference> for DriftEntry<'a> {
+    fn from(difference: &'a Difference) -> Self {
+        Self {
+            kind: difference.kind,
+            with: difference.kind.side(),
+            subject: &difference.subject,
+            desired: difference.desired.as_deref(),
+            found: difference.found.as_deref(),
+            message: &difference.message,
+            fix: difference.remedy.to_paste(),
+        }
+    }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use regex::Regex;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
@@ -17,7 +18,7 @@ use crate::system::timestamp::Timestamp;
 use crate::system::units;
 
 /// The result of reading one broker once. Peers are named by their pods.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BrokerReading {
     pub pod: String,
@@ -193,7 +194,9 @@ impl BrokerReading {
 }
 
 /// The metadata store of a broker, derived from its files and never from its version.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema,
+)]
 #[serde(rename_all = "camelCase")]
 pub enum MetadataStore {
     Mnesia,
@@ -214,7 +217,7 @@ impl MetadataStore {
 }
 
 /// A broker saw a peer go down or come up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PeerEvent {
     pub peer: String,
     pub down: bool,
@@ -222,7 +225,9 @@ pub struct PeerEvent {
 }
 
 /// How far a broker's copy of the Khepri log reaches.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "camelCase")]
 pub struct RaftPosition {
     pub term: u64,
@@ -233,7 +238,7 @@ pub struct RaftPosition {
 }
 
 /// What a broker's Erlang VM reports, while the broker runs or waits.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VmReport {
     pub version: Option<String>,

@@ -4,6 +4,7 @@
 use std::sync::LazyLock;
 
 use regex::Regex;
+use schemars::JsonSchema;
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,7 @@ static PEER: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// The end of a run in which the broker served clients.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LastRun {
     pub ended: Timestamp,

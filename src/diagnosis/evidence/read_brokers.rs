@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::diagnosis::catalog::Name;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::state::{BrokerPod, ClusterState, PodState};
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
@@ -104,8 +104,8 @@ pub struct ProbeOutput {
 
 impl ProbeOutput {
     pub(crate) fn new(pod: &BrokerPod, reply: &CommandOutput) -> Self {
-        let read = format!("kubectl exec {}", pod.name);
-        Self { text: reply.stdout.to_string(), failure: FailedRead::from_reply(&read, reply) }
+        let read = Read::Broker(pod.name.clone());
+        Self { text: reply.stdout.to_string(), failure: FailedRead::from_reply(read, reply) }
     }
 }
 

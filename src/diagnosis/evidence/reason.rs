@@ -1,8 +1,12 @@
 //! The reason for the conclusion about an outage: a code for programs, and a sentence for the user.
 
+use schemars::JsonSchema;
+use serde::Serialize;
+
 use crate::diagnosis::evidence::shutdown_order::{Confidence, ShutdownOrder};
 use crate::diagnosis::evidence::{Conclusion, Evidence, Quorum};
 
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Reason {
     /// Scripts read the code, so it never changes.
     pub(crate) code: &'static str,

@@ -4,6 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use schemars::JsonSchema;
+use serde::Serialize;
 use strum::IntoStaticStr;
 
 use super::BrokerEvidence;
@@ -17,8 +19,9 @@ const CLOCK_SKEW: i64 = 30;
 type StopPairs = BTreeSet<(String, String)>;
 
 /// How certain it is which broker has the newest data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, Serialize, JsonSchema)]
 #[strum(serialize_all = "lowercase")]
+#[serde(rename_all = "lowercase")]
 pub enum Confidence {
     /// One broker outlived all others, and no evidence is missing.
     Certain,

@@ -5,7 +5,7 @@ use super::broker_reading::{BrokerReading, VmReport};
 use super::probe_script::ProbeResult;
 use super::read_brokers::ProbeOutput;
 use crate::kube::kubectl;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::state::{BrokerPod, PodState};
 use crate::system::process::CommandOutput;
 
@@ -19,10 +19,8 @@ pub(crate) fn logs_failure(
     pods: &[BrokerPod],
     container: &str,
 ) -> Option<FailedRead> {
-    const LOGS: &str = "kubectl logs";
-
     if !reply.success() {
-        return (!pods.is_empty()).then(|| FailedRead::from_reply(LOGS, reply));
+        return (!pods.is_empty()).then(|| FailedRead::from_reply(Read::Logs, reply));
     }
 
     let lacks_a_log = pods.iter().any(|pod| {
@@ -44,8 +42,10 @@ pub(crate) fn logs_failure(
     // 0.
     let error = reply.stdout.lines().find(|line| line.starts_with("error: "));
     Some(match error {
-        Some(line) => FailedRead::from_failure(LOGS, kubectl::from_error_line(LOGS, line)),
-        None => FailedRead::from_reply(LOGS, reply),
+        Some(line) => {
+            FailedRead::from_failure(Read::Logs, kubectl::from_error_line("kubectl logs", line))
+        }
+        None => FailedRead::from_reply(Read::Logs, reply),
     })
 }
 
@@ -62,7 +62,7 @@ impl ProbeOutput {
             return Some(self.failure.clone());
         };
         if !self.text.contains(END) {
-            return Some(FailedRead::new(&self.failure.read, "the answer is incomplete"));
+            return Some(FailedRead::new(self.failure.read.clone(), "the answer is incomplete"));
         }
 
         // The Erlang VM of the broker.
@@ -84,7 +84,7 @@ impl ProbeOutput {
             }
             None => return None,
         };
-        Some(FailedRead::new(&self.failure.read, reason))
+        Some(FailedRead::new(self.failure.read.clone(), reason))
     }
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn must_answer(pod: &BrokerPod, error: &str) -> bool {
 
 /// Explains why a broker whose container runs did not answer `rabbitmqctl`.
 pub(crate) fn silent(pod: &BrokerPod, error: &str) -> FailedRead {
-    let read = format!("kubectl exec {}", pod.name);
+    let read = Read::Broker(pod.name.clone());
     let Some(address) = &pod.ipv6_only else { return FailedRead::new(read, error) };
 
     let reason = format!(

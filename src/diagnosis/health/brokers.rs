@@ -46,9 +46,10 @@ impl ExpectedHealth {
         }
 
         for term in answer.alarms.iter().flatten() {
-            let is_disk = alarm::parse(term).is_some_and(|(resource, _)| resource == "disk");
+            let (resource, broker) = alarm::parse(term).unzip();
+            let is_disk = resource.as_deref() == Some("disk");
             let code = if is_disk { ErrorCode::DiskAlarm } else { ErrorCode::Mem };
-            problems.push(problem(code, alarm::describe(term)));
+            problems.push(problem(code, alarm::describe(term)).subjects(broker));
         }
 
         if answer.login == Some(false) && answer.external_login().is_none() && !self.any_password {
@@ -195,7 +196,7 @@ impl<'a> Health<'a> {
         findings
     }
 
-    fn pods_where(&self, condition: impl Fn(&Serving) -> bool) -> Vec<&'a str> {
+    pub(super) fn pods_where(&self, condition: impl Fn(&Serving) -> bool) -> Vec<&'a str> {
         self.serving().filter(|(_, serving)| condition(serving)).map(|(pod, _)| pod).collect()
     }
 

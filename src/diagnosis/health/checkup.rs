@@ -11,12 +11,11 @@ use crate::context::Context;
 use crate::diagnosis::evidence::unread;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::health::{ExpectedHealth, Health, silent_nodes};
-use crate::diagnosis::unknown::unknown;
 use crate::diagnosis::verdict::Verdict;
 use crate::error::ErrorKind;
 use crate::helm;
 use crate::kube::kubectl;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::journal;
 use crate::live::observe::StateQuery;
 use crate::live::state::helm_records::{self, HelmRecords};
@@ -118,25 +117,24 @@ fn judge(
     let Release { target, names, .. } = release;
 
     // Kubernetes and Helm.
-    let (mut state, mut failed) = StateQuery::new(release, &[])
-        .read_objects(replies.objects, replies.brokers)
-        .map_err(|error| unknown(context, "Status", target, error))?;
+    let (mut state, mut failed) =
+        StateQuery::new(release, &[]).read_objects(replies.objects, replies.brokers)?;
     if state.stateful_set.is_some() {
         // The ConfigMaps only matter if they have the sole copy of the StatefulSet.
-        failed.retain(|read| !read.reason.contains("configmaps"));
+        failed.retain(|failed| failed.read != Read::ConfigMaps);
     }
     match helm::read_list(replies.helm_list) {
         Ok(listed) => {
             state.release = Existence::read(listed);
             failed.extend(state.lost_release(target));
         }
-        Err(error) => failed.push(FailedRead::from_error("helm list", error)),
+        Err(error) => failed.push(FailedRead::from_error(Read::HelmList, error)),
     }
 
     let mut records = HelmRecords::default();
     if let Some(reply) = replies.helm_records {
         if !kubectl::is_whole_list(reply) {
-            failed.push(FailedRead::from_reply("kubectl get secrets", reply));
+            failed.push(FailedRead::from_reply(Read::HelmRecords, reply));
         }
         records = helm_records::read(&context.tools, target, reply).unwrap_or_default();
     }
@@ -185,12 +183,12 @@ pub(crate) fn answered<'a>(
 
 /// Why a broker did not answer. A broker that still boots need not answer.
 fn silent_broker(pod: &BrokerPod, reply: &CommandOutput) -> Option<FailedRead> {
-    let read = format!("kubectl exec {}", pod.name);
+    let read = Read::Broker(pod.name.clone());
     let is_explained = kubectl::kind_of(&reply.stderr) != ErrorKind::Failed || reply.timed_out;
 
     match rabbitmq::read(reply) {
         Err(_) if pod.is_running() && (is_explained || reply.success()) => {
-            Some(FailedRead::from_reply(&read, reply))
+            Some(FailedRead::from_reply(read, reply))
         }
         Err(error) if unread::must_answer(pod, &error) => Some(unread::silent(pod, &error)),
         Ok(answer) if pod.state == PodState::Ready && !answer.is_whole() => {

@@ -109,8 +109,9 @@ impl<'a> Health<'a> {
             return self.incomplete_mnesia();
         }
 
-        let problem = self.raft_problem(|serving| serving.metadata_store)?;
+        let (problem, pods) = self.raft_problem(|serving| serving.metadata_store)?;
         let finding = Finding::error(ErrorCode::MetadataStore, format!("Khepri {problem}"))
+            .subjects(pods)
             .evidence("clients may be unable to declare queues, or to log in as a new user")
             .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
         Some(finding)
@@ -122,7 +123,7 @@ impl<'a> Health<'a> {
         let queues = count(serving.unknown_queues, "queue");
         let title = format!("{pod} does not find {queues} that the other brokers serve");
         let finding = Finding::error(ErrorCode::MetadataStore, title)
-            .subjects([pod])
+            .subjects(self.pods_where(|serving| serving.unknown_queues > 0))
             .evidence("its copy of Mnesia is incomplete: it drops the messages for these queues")
             .fix(with_remark(mqctl!["recover", self.expected.profile], "restarts that broker"));
         Some(finding)
@@ -134,16 +135,21 @@ impl<'a> Health<'a> {
             return None;
         }
 
-        let problem = self.raft_problem(|serving| serving.stream_coordinator)?;
+        let (problem, pods) = self.raft_problem(|serving| serving.stream_coordinator)?;
         let title = format!("the stream coordinator {problem}");
         let finding = Finding::error(ErrorCode::StreamCoordinator, title)
+            .subjects(pods)
             .evidence("consumers of streams are refused, and a stream that stops stays down")
             .fix(with_remark(mqctl!["recover", self.expected.profile], "starts its members"));
         Some(finding)
     }
 
-    /// Describes what a Raft cluster lacks that needs a member on every broker.
-    fn raft_problem(&self, role: fn(&Serving) -> Option<RaftRole>) -> Option<String> {
+    /// Describes what a Raft cluster lacks that needs a member on every broker, and returns the
+    /// pods whose member doesn't run.
+    fn raft_problem(
+        &self,
+        role: fn(&Serving) -> Option<RaftRole>,
+    ) -> Option<(String, Vec<&'a str>)> {
         let roles: Vec<(&str, RaftRole)> =
             self.serving().filter_map(|(pod, serving)| Some((pod, role(serving)?))).collect();
         let pods_with = |wanted| {
@@ -153,11 +159,14 @@ impl<'a> Health<'a> {
 
         let without_member = pods_with(RaftRole::Down);
         if !without_member.is_empty() {
-            return Some(format!("does not run on {}", without_member.join(", ")));
+            return Some((
+                format!("does not run on {}", without_member.join(", ")),
+                without_member,
+            ));
         }
         let have_all_answered = roles.len() == self.expected.pods.len();
         (have_all_answered && pods_with(RaftRole::Leader).is_empty())
-            .then(|| "has no leader".to_owned())
+            .then(|| ("has no leader".to_owned(), Vec::new()))
     }
 
     /// A queue that has fewer members than it was declared with, but runs them all, is no problem

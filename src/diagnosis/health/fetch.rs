@@ -7,7 +7,7 @@ use crate::chart::ResourceNames;
 use crate::diagnosis::finding::Finding;
 use crate::kube::kubectl;
 use crate::kube::target::Target;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::observe::require_readable;
 use crate::live::state::ClusterState;
 use crate::rabbitmq::{self, BrokerStatus, Detail, StatusQuery};
@@ -43,7 +43,7 @@ impl HealthQuery<'_> {
         let Some(get) = replies.pop() else { bail!("an answer is missing") };
 
         if let Err(error) = require_readable(&get) {
-            let failed = vec![FailedRead::from_error("kubectl get", error)];
+            let failed = vec![FailedRead::from_error(Read::Objects, error)];
             return Ok(HealthReport { failed, ..HealthReport::default() });
         }
         let mut state = ClusterState::from_objects(&kubectl::items(&get), self.names)?;
@@ -83,7 +83,7 @@ impl HealthQuery<'_> {
         let mut answers = Vec::new();
         let mut failed = Vec::new();
         for (pod, reply) in expected.pods.iter().zip(replies) {
-            let read = format!("kubectl exec {pod}");
+            let read = Read::Broker(pod.clone());
             match rabbitmq::read(reply) {
                 Ok(answer) => {
                     let lacks_queues = answer.queue_report.as_ref().is_some_and(|report| {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::diagnosis::health::queue_faults;
 use crate::diagnosis::snapshot::USUAL_START;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::rabbitmq::queue_report::{LARGEST, QueueSize};
 use crate::rabbitmq::queues::{ClusterQueues, Queue, QueueState};
 use crate::rabbitmq::{BrokerStatus, pod_of};
@@ -53,7 +53,10 @@ impl Queues {
             }
             _ => {
                 let reason = "not every broker has reported them";
-                queues.failed = Some(FailedRead::new("the states of the queues", reason));
+                queues.failed = Some(FailedRead::new(
+                    Read::Other("the states of the queues".to_owned()),
+                    reason,
+                ));
             }
         }
         queues

@@ -2,8 +2,9 @@
 //! shutdown, at the restart of a pod, or at a deletion. They are pure and check plain objects,
 //! either rendered by Helm or read from Kubernetes.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::target::Target;
@@ -23,45 +24,17 @@ mod manifests;
 mod probe;
 mod rules;
 
-/// A predicted problem and its fix.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LintWarning {
-    pub code: ErrorCode,
-    /// `StatefulSet/prodmq`
-    pub subject: String,
-    /// The effect on messages, clients or time, in one sentence.
-    pub message: String,
-    /// A line for the profile, a command, or advice in words.
-    pub fix: Text,
-}
-
-impl LintWarning {
-    /// The fix, if it is just a line `values: {…}` for the profile.
-    pub(crate) fn values_line(&self) -> Option<&str> {
-        match self.fix.spans() {
-            [Span::Setting(line)] if line.starts_with("values:") => Some(line),
-            _ => None,
-        }
-    }
-
-    /// For the log of a pipeline.
-    pub(crate) fn in_one_line(&self) -> String {
-        format!("forecast: {}: {}; fix: {}", self.code, self.message, self.fix)
-    }
-}
-
 /// Runs all rules. They find nothing if the objects do not contain the pod template. The commands
 /// in the fixes are for `target`.
-pub fn forecast(manifests: &Manifests<'_>, target: &Target) -> Vec<LintWarning> {
+pub fn forecast(manifests: &Manifests<'_>, target: &Target) -> Vec<Finding> {
     let spec = match StatefulSet::find(manifests.objects, manifests.name) {
         Ok(set) => set.unwrap_or_default().spec,
         Err(error) => {
-            return vec![LintWarning {
-                code: ErrorCode::Admission,
-                subject: format!("StatefulSet/{}", manifests.name),
-                message: format!("the risks are unknown: {error}"),
-                fix: "correct the type of the value under `values`".into(),
-            }];
+            let finding =
+                Finding::forecast(ErrorCode::Admission, format!("the risks are unknown: {error}"))
+                    .subjects([format!("StatefulSet/{}", manifests.name)])
+                    .fix("correct the type of the value under `values`");
+            return vec![finding];
         }
     };
     let pod = &spec.template.spec;
@@ -74,7 +47,7 @@ pub fn forecast(manifests: &Manifests<'_>, target: &Target) -> Vec<LintWarning> 
 }
 
 /// Runs all rules on the objects of a profile's release, with fixes that fit the profile.
-pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<LintWarning> {
+pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<Finding> {
     let Release { profile, target, names } = release;
     let manifests = Manifests {
         objects,
@@ -87,19 +60,27 @@ pub(crate) fn of_profile(release: &Release, objects: &[Value]) -> Vec<LintWarnin
 
     let mut warnings = forecast(&manifests, target);
     for warning in &mut warnings {
-        if let Some(line) = warning.values_line() {
+        if let Some(line) = values_line(&warning.fix) {
             warning.fix = Text::setting(profile.adapt_line(line));
         }
     }
     warnings
 }
 
+/// Returns the fix if it is just a line `values: {…}` for the profile.
+pub(crate) fn values_line(fix: &Text) -> Option<&str> {
+    match fix.spans() {
+        [Span::Setting(line)] if line.starts_with("values:") => Some(line),
+        _ => None,
+    }
+}
+
 /// Adapts the warnings to the existing cluster.
 pub(crate) fn beside(
-    mut forecast: Vec<LintWarning>,
+    mut forecast: Vec<Finding>,
     state: &ClusterState,
     release: &Release,
-) -> Vec<LintWarning> {
+) -> Vec<Finding> {
     // If the headless Service already publishes pods that are not ready, Helm keeps that field.
     let has_headless = state.services.iter().any(|name| name == release.names.headless_service());
     if has_headless && !state.hides_not_ready_pods {
@@ -129,23 +110,19 @@ pub(crate) fn recreate_fix(name: &str, line: &Text, is_in_profile: bool) -> Text
 /// the same.
 pub(crate) fn remaining_warnings<'a>(
     warnings: &'a [Warning],
-    forecast: &[LintWarning],
+    forecast: &[Finding],
 ) -> impl Iterator<Item = &'a Warning> {
     let is_even = forecast.iter().any(|warning| warning.code == ErrorCode::TwoNodes);
     warnings.iter().filter(move |warning| !(is_even && warning.path == "replicas"))
 }
 
-pub(crate) fn to_json(forecast: &[LintWarning]) -> Value {
-    forecast
-        .iter()
-        .map(|LintWarning { code, subject, message, fix }| {
-            json!({"code": code.as_str(), "subject": subject, "message": message, "fix": fix})
-        })
-        .collect()
+/// Formats a warning for the log of a pipeline.
+pub(crate) fn in_one_line(warning: &Finding) -> String {
+    format!("forecast: {}: {}; fix: {}", warning.code, warning.title, warning.fix)
 }
 
 /// The forecast section of the output. It is empty if there are no warnings.
-pub(crate) fn page(forecast: &[LintWarning]) -> Page {
+pub(crate) fn page(forecast: &[Finding]) -> Page {
     let mut page = Page::new();
     let Some(width) = forecast.iter().map(|warning| warning.code.as_str().len()).max() else {
         return page;
@@ -153,7 +130,7 @@ pub(crate) fn page(forecast: &[LintWarning]) -> Page {
 
     page.line("forecast: expected problems, and how to prevent them");
     for warning in forecast {
-        page.fact(format!("  {:<width$}  ", warning.code.as_str()), &warning.message);
+        page.fact(format!("  {:<width$}  ", warning.code.as_str()), &warning.title);
         page.fact(text![" ".repeat(width + 4), Style::Label.text("fix:"), " "], &warning.fix);
     }
     page

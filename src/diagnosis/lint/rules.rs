@@ -3,11 +3,11 @@
 
 use serde_json::Value;
 
-use super::LintWarning;
 use super::fixes::ChartSetting;
 use super::manifests::LintedWorkload;
 use super::probe::needs_booted_broker;
 use crate::chart;
+use crate::diagnosis::finding::Finding;
 use crate::error::code::ErrorCode;
 use crate::kube::objects::container::{Container, VolumeMount};
 use crate::kube::objects::pod::PodSpec;
@@ -18,7 +18,7 @@ use crate::system::units::parse_bytes;
 use crate::text::{Text, mqctl, text};
 use crate::ui::output;
 
-type Rule = fn(&LintedWorkload<'_>) -> Option<LintWarning>;
+type Rule = fn(&LintedWorkload<'_>) -> Option<Finding>;
 
 /// All rules: first those about lost messages, then those about brokers that clients cannot reach.
 pub(super) const RULES: [Rule; 17] = [
@@ -63,7 +63,7 @@ const PRIVATE_KEYS: [&str; 5] = ["ca.key", "tls.key", "server.key", "server_key.
 
 /// Warns if the pods take their credentials from another Secret than mqctl's. The chart has then
 /// ignored the value that names mqctl's Secret, and generated secrets of its own.
-fn other_secret(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn other_secret(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let own = workload.manifests.secret?;
     let (own_references, others): (Vec<_>, Vec<_>) =
         workload.secret_references().into_iter().partition(|reference| reference.secret == own);
@@ -88,7 +88,7 @@ fn other_secret(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 
 /// Warns if the broker's data is on no volume that outlives the pod.
 /// Source: Kubernetes documentation, Volumes, "emptyDir".
-fn ephemeral(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn ephemeral(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if keeps_its_data(workload) {
         return None;
     }
@@ -104,7 +104,7 @@ fn ephemeral(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 
 /// Warns if each new pod gives its broker another node name, and so another data folder.
 /// Source: RabbitMQ documentation, Clustering Guide, "Node Names".
-fn changing_node_name(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn changing_node_name(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if !workload.broker.has_pod_address_in("RABBITMQ_NODENAME") {
         return None;
     }
@@ -139,7 +139,7 @@ fn outlives_pod(workload: &LintedWorkload<'_>, mount: &VolumeMount) -> bool {
 
 /// Warns if Kubernetes deletes the volumes together with the StatefulSet.
 /// Source: Kubernetes documentation, StatefulSet, "`PersistentVolumeClaim` retention".
-fn deleted_with_the_set(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn deleted_with_the_set(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if !workload.spec.deletes_claims("whenDeleted") {
         return None;
     }
@@ -151,7 +151,7 @@ fn deleted_with_the_set(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 }
 
 /// Warns if scaling down deletes volumes. An ordered stop scales the StatefulSet down too.
-fn deleted_on_scale_down(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn deleted_on_scale_down(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if !workload.spec.deletes_claims("whenScaled") {
         return None;
     }
@@ -166,7 +166,7 @@ fn deleted_on_scale_down(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 
 /// Warns if a broker that loses its volume can make the others lose messages. New clusters use
 /// Khepri since RabbitMQ 4.2.
-fn harmed_by_blank_member(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn harmed_by_blank_member(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if !workload.is_cluster() || workload.series()? < Series(4, 2) {
         return None;
     }
@@ -194,7 +194,7 @@ pub(crate) fn blank_member_risk(pod: &PodSpec, version: &str) -> Option<(&'stati
     Some((message, fix))
 }
 
-fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let service = workload.external_service(&INTERNAL_PORTS)?;
     let kind = service["spec"]["type"].as_str().unwrap_or_default();
 
@@ -207,7 +207,7 @@ fn exposed_internal_ports(workload: &LintedWorkload<'_>) -> Option<LintWarning> 
 
 /// Warns of missing peer discovery: each broker would form a cluster of its own.
 /// Source: RabbitMQ documentation, Cluster Formation and Peer Discovery.
-fn no_peer_discovery(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn no_peer_discovery(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let files = workload.configuration();
     let discovers = files.iter().any(|text| text.contains("cluster_formation."));
     if !workload.is_cluster() || files.is_empty() || discovers {
@@ -227,7 +227,7 @@ fn no_peer_discovery(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 /// Kubernetes creates only after that.
 /// Source: RabbitMQ documentation, Clustering Guide, "Node Restarts, Kubernetes Pod Management and
 /// Health Checks".
-fn deadlock(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn deadlock(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if workload.spec.is_parallel() || !workload.is_cluster() || !workload.is_ready_late() {
         return None;
     }
@@ -253,7 +253,7 @@ pub(crate) fn publishing(service: &str) -> [&str; 5] {
 /// Warns if the headless Service hides pods that are not ready, so that waiting brokers cannot find
 /// each other. Source: Kubernetes documentation, Service, `publishNotReadyAddresses`; seen with
 /// RabbitMQ 3.10.
-fn unpublished_addresses(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn unpublished_addresses(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let service = workload.headless_service();
     let hides = service["spec"]["clusterIP"] == "None"
         && service["spec"]["publishNotReadyAddresses"] != true;
@@ -270,7 +270,7 @@ fn unpublished_addresses(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 /// Warns if a probe kills brokers that wait for their peers. The startup probe is checked first,
 /// because the liveness probe begins only when it has passed.
 /// Source: Kubernetes documentation, Configure Liveness, Readiness and Startup Probes.
-fn killed_while_it_waits(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn killed_while_it_waits(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let broker = workload.broker;
     let (kind, probe) = match (&broker.startup_probe, &broker.liveness_probe) {
         (Some(probe), _) if needs_booted_broker(broker, probe) => ("startupProbe", probe),
@@ -307,7 +307,7 @@ pub(crate) fn probe_fix(family: &str, container: &Container, kind: &str) -> Opti
 
 /// Warns if the grace period is too short for a busy broker.
 /// Source: Kubernetes documentation, Pod Lifecycle, "Pod termination".
-fn killed_while_it_stops(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn killed_while_it_stops(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let grace = workload.pod.termination_grace_period_seconds.unwrap_or(30);
     if grace >= SHORTEST_GRACE {
         return None;
@@ -323,7 +323,7 @@ fn killed_while_it_stops(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 
 /// Warns of the update strategy `OnDelete`: no pod restarts after a change.
 /// Source: Kubernetes documentation, StatefulSet, "Update strategies".
-fn never_restarted(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn never_restarted(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if workload.spec.update_strategy.kind != "OnDelete" {
         return None;
     }
@@ -345,7 +345,7 @@ pub(crate) fn survived(brokers: u64) -> String {
 
 /// Warns of an even number of brokers.
 /// Source: RabbitMQ documentation, Clustering Guide, "Node Count and Quorum".
-fn even_replicas(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn even_replicas(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let brokers = workload.replicas();
     if brokers == 0 || brokers % 2 == 1 {
         return None;
@@ -361,7 +361,7 @@ fn even_replicas(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 
 /// Warns if there is no PodDisruptionBudget, or if it blocks every drain of a node.
 /// Source: Kubernetes documentation, Disruptions, "Pod disruption budgets".
-fn disruption_budget(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn disruption_budget(workload: &LintedWorkload<'_>) -> Option<Finding> {
     if !workload.is_cluster() {
         return None;
     }
@@ -404,7 +404,7 @@ fn pod_count(value: &Value, replicas: u64) -> Option<u64> {
 /// Warns of a memory limit that a broker soon exceeds.
 /// Source: RabbitMQ documentation, Memory Threshold and Alarms; seen with the 384Mi that a preset
 /// of a chart gives.
-fn low_memory_limit(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn low_memory_limit(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let limit = parse_bytes(workload.broker.resources.limit("memory")?)?;
     if limit >= LEAST_MEMORY {
         return None;
@@ -422,7 +422,7 @@ fn low_memory_limit(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
 /// Warns if the chart generates its own certificates.
 /// Source: Helm documentation, Chart Tips and Tricks; bitnami/rabbitmq 14.7.0,
 /// `auth.tls.autoGenerated`.
-fn generated_certificate(workload: &LintedWorkload<'_>) -> Option<LintWarning> {
+fn generated_certificate(workload: &LintedWorkload<'_>) -> Option<Finding> {
     let secret = workload.objects("Secret").find(|secret| {
         PRIVATE_KEYS
             .iter()
@@ -439,15 +439,10 @@ fn warning(
     object: &Value,
     message: impl Into<String>,
     fix: impl Into<Text>,
-) -> LintWarning {
+) -> Finding {
     let kind = object["kind"].as_str().unwrap_or_default();
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
-    LintWarning {
-        code,
-        subject: format!("{kind}/{name}"),
-        message: message.into(),
-        fix: fix.into(),
-    }
+    Finding::forecast(code, message).subjects([format!("{kind}/{name}")]).fix(fix)
 }
 
 impl LintedWorkload<'_> {

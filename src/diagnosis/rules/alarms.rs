@@ -1,6 +1,6 @@
 //! The rule for memory and disk alarms, and the change that ends each of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::applications::usage;
 use crate::chart::settings::{self, Place, Setting};
@@ -10,7 +10,7 @@ use crate::diagnosis::without_profile;
 use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::rabbitmq::versions::Series;
-use crate::rabbitmq::{BrokerStatus, alarm, wal};
+use crate::rabbitmq::{BrokerStatus, wal};
 use crate::text::{Text, mqctl, text, with_remark};
 use crate::ui::output::format_bytes;
 
@@ -20,18 +20,15 @@ const MI: u64 = 1 << 20;
 /// Cause: one broker has too little memory or free disk space left, or its limit is too strict.
 /// Source: RabbitMQ documentation, Memory and Disk Alarms.
 pub(super) fn raised(snapshot: &Snapshot) -> Vec<Finding> {
-    // Each broker reports the alarms of the whole cluster.
-    let terms = snapshot
-        .running()
-        .filter_map(|broker| broker.probe.answer.as_ref()?.alarms.as_ref())
-        .flatten();
-
-    let mut pods_by_resource: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (resource, pod) in terms.filter_map(|term| alarm::parse(term)) {
-        pods_by_resource.entry(resource).or_default().insert(pod);
+    let mut findings = Vec::new();
+    for (code, resource) in [(ErrorCode::DiskAlarm, "disk"), (ErrorCode::Mem, "memory")] {
+        let alarms = snapshot.problems.iter().filter(|problem| problem.code == code);
+        let pods: BTreeSet<String> = alarms.flat_map(|alarm| alarm.subjects.clone()).collect();
+        if !pods.is_empty() {
+            findings.push(finding(snapshot, resource, &pods));
+        }
     }
-
-    pods_by_resource.iter().map(|(resource, pods)| finding(snapshot, resource, pods)).collect()
+    findings
 }
 
 fn finding(snapshot: &Snapshot, resource: &str, pods: &BTreeSet<String>) -> Finding {

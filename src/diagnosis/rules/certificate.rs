@@ -4,6 +4,7 @@
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
+use crate::live::failed_read::Read;
 use crate::text::mqctl;
 
 /// Symptom: new pods do not start, or brokers and CLI tools fail with `Erlang distribution failed`.
@@ -19,7 +20,7 @@ pub(super) fn unusable(snapshot: &Snapshot) -> Option<Finding> {
 
     let (defect, fix) = match cluster.tls_secret(name) {
         Some(secret) => (secret.defect(profile, snapshot.now)?, secret.renewal(profile)),
-        None if snapshot.failed_reads.iter().any(|failed| failed.read == "kubectl get") => {
+        None if snapshot.failed_reads.iter().any(|failed| failed.read == Read::Objects) => {
             return None;
         }
         None => ("does not exist".to_owned(), mqctl!["upgrade", profile.name].into()),

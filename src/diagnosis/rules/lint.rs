@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::diagnosis::evidence::broker_reading::MetadataStore;
 use crate::diagnosis::finding::Finding;
-use crate::diagnosis::lint::{LintWarning, Manifests, forecast, recreate_fix};
+use crate::diagnosis::lint::{Manifests, forecast, recreate_fix, values_line};
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::text::Text;
@@ -31,11 +31,11 @@ pub(super) fn forecasts(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding
     forecast(&manifests, &snapshot.target)
         .into_iter()
         .filter(|warning| codes.contains(&warning.code))
-        .map(|warning| to_finding(snapshot, warning))
+        .map(|warning| adapt(snapshot, warning))
         .collect()
 }
 
-fn to_finding(snapshot: &Snapshot, mut warning: LintWarning) -> Finding {
+fn adapt(snapshot: &Snapshot, mut warning: Finding) -> Finding {
     let profile = &snapshot.profile;
     if matches!(warning.code, ErrorCode::BootMnesia | ErrorCode::KhepriLeader) {
         // The brokers report their metadata store. The tag of the image may not reveal it.
@@ -46,9 +46,11 @@ fn to_finding(snapshot: &Snapshot, mut warning: LintWarning) -> Finding {
         if profile.unmanaged().is_none() {
             warning.fix = recreate_fix(&profile.name, &warning.fix, profile.is_parallel());
         }
-    } else if let Some(line) = warning.values_line() {
+    } else if let Some(line) = values_line(&warning.fix) {
         warning.fix = snapshot.upgrade_with(Text::setting(profile.adapt_line(line)));
     }
 
-    Finding::forecast(warning.code, warning.message).evidence(warning.subject).fix(warning.fix)
+    // The page shows the evidence of a finding, but not its subjects.
+    warning.evidence.clone_from(&warning.subjects);
+    warning
 }

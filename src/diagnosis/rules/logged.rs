@@ -58,8 +58,6 @@ pub(super) fn add(snapshot: &Snapshot, findings: &mut Vec<(Layer, Finding)>) {
             (_, None) => findings.push((Layer::Broker, finding(snapshot, group))),
         }
     }
-
-    findings.extend(node_events(snapshot).into_iter().map(|finding| (Layer::Scheduling, finding)));
 }
 
 fn occurrences<'a>(snapshot: &Snapshot, broker: &'a BrokerSnapshot) -> Vec<Occurrence<'a>> {
@@ -149,7 +147,7 @@ fn finding(snapshot: &Snapshot, group: &[Occurrence<'_>]) -> Finding {
 }
 
 /// One finding for each known message in the recent events of a broker's node.
-fn node_events(snapshot: &Snapshot) -> Vec<Finding> {
+pub(super) fn node_events(snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     for event in snapshot.cluster.events.iter().filter(|event| event.is_about_node()) {
         let node = &event.involved_object.name;

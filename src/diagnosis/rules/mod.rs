@@ -6,7 +6,7 @@ use super::snapshot::{BrokerSnapshot, Snapshot};
 use super::without_profile;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::traffic::{ClientId, QueueTraffic};
-use Rule::{Application, Broker, Forecast, Queue, Release, Several};
+use Rule::{Application, Broker, Forecast, Queue, Release, Several, Verdict};
 use applications::{backlog, connections, consumers, delays, links, losses};
 
 mod access;
@@ -54,6 +54,9 @@ pub enum Rule {
     /// Predicts problems with these codes from the objects of a running release. Each lint rule
     /// names its source.
     Forecast(&'static [ErrorCode]),
+    /// Passes on the problems with these codes that `health` has found, and `status` shows too. For
+    /// its other problems, a rule of its own finds the deeper cause.
+    Verdict(&'static [ErrorCode]),
 }
 
 /// Every rule with its layer.
@@ -63,6 +66,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Helm, Release(helm::other_chart)),
     (Layer::Helm, Release(helm::other_owner)),
     (Layer::Helm, Release(helm::locked)),
+    (Layer::Release, Verdict(&[ErrorCode::Journal])),
     (Layer::Release, Release(journal::unfinished)),
     (Layer::Release, Release(journal::interrupted_recovery)),
     (Layer::Release, Release(operator::not_reconciled)),
@@ -74,10 +78,12 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Release, Release(release::pod_management_policy)),
     (Layer::Admission, Release(missing_objects::referenced)),
     (Layer::Admission, Release(scheduling::admission)),
+    (Layer::Scheduling, Verdict(&[ErrorCode::NodeLost])),
     (Layer::Scheduling, Broker(scheduling::volume_pending)),
     (Layer::Scheduling, Broker(scheduling::volume_on_lost_node)),
     (Layer::Scheduling, Release(scheduling::unschedulable)),
     (Layer::Scheduling, Release(scheduling::ephemeral)),
+    (Layer::Scheduling, Several(logged::node_events)),
     (Layer::Image, Several(image::pull_failed)),
     (Layer::Image, Release(image::withdrawn)),
     (Layer::Start, Release(certificate::unusable)),
@@ -91,6 +97,7 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Start, Broker(rejected::upgrade_lock)),
     (Layer::Start, Broker(deprecated::denied_at_start)),
     (Layer::Start, Broker(rejected::feature_flag)),
+    (Layer::Boot, Verdict(&[ErrorCode::AppStopped])),
     (Layer::Boot, Broker(disk::full)),
     (Layer::Boot, Broker(serving::frozen)),
     (Layer::Boot, Broker(dns::unresolved_host)),
@@ -109,15 +116,21 @@ pub const RULES: &[(Layer, Rule)] = &[
             ErrorCode::ProbeKill,
         ]),
     ),
+    (Layer::Cluster, Verdict(&[ErrorCode::Partition, ErrorCode::Frozen])),
+    (Layer::Cluster, Verdict(&[ErrorCode::Maintenance, ErrorCode::MetadataStore])),
     (Layer::Cluster, Release(cluster::metadata_lost)),
     (Layer::Cluster, Release(cluster::split)),
     (Layer::Cluster, Release(blank_volume::unguarded)),
+    (Layer::Broker, Verdict(&[ErrorCode::Listener, ErrorCode::Loopback])),
+    (Layer::Broker, Verdict(&[ErrorCode::DamagedData, ErrorCode::OtherData])),
+    (Layer::Broker, Verdict(&[ErrorCode::StreamCoordinator])),
     (Layer::Broker, Several(alarms::raised)),
     (Layer::Broker, Several(broker::memory)),
     (Layer::Broker, Several(queues::queues)),
     (Layer::Broker, Broker(replaced::volume)),
     (Layer::Broker, Release(replaced::all_volumes)),
     (Layer::Broker, Forecast(&[ErrorCode::Mem])),
+    (Layer::Access, Verdict(&[ErrorCode::NoEndpoints])),
     (Layer::Access, Release(access::password)),
     (Layer::Access, Several(access::application_passwords)),
     (Layer::Access, Release(serving::closed_vhosts)),
@@ -150,19 +163,21 @@ pub const RULES: &[(Layer, Rule)] = &[
 
 /// Returns the findings of all rules, then those for brokers whose problem no rule explains.
 pub fn findings(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
-    let mut findings = serving::problems(snapshot);
+    let mut findings = Vec::new();
     for (layer, rule) in RULES {
         findings.extend(rule.apply(snapshot).into_iter().map(|finding| (*layer, finding)));
     }
 
+    // These passes need the findings of the rules: they add only what no rule explains.
     let unexplained = not_ready::unexplained(snapshot, &findings);
     for finding in unexplained {
         // The peers of a broker with a damaged file wait for it, so the file is the cause.
         let layer = if finding.code == ErrorCode::DamagedData { Layer::Start } else { Layer::Boot };
         findings.push((layer, finding));
     }
-
     logged::add(snapshot, &mut findings);
+
+    // Then the fixes are adapted to what the user has.
     backup::offer_restore(snapshot, &mut findings);
     for (_, finding) in &mut findings {
         without_profile::adapt(finding, snapshot);
@@ -183,6 +198,7 @@ impl Rule {
             Queue(rule) => applications::of_queues(snapshot, *rule),
             Application(rule) => connections::of_applications(snapshot, *rule),
             Forecast(codes) => lint::forecasts(snapshot, codes),
+            Verdict(codes) => serving::problems(snapshot, codes),
         }
     }
 }

@@ -1,6 +1,5 @@
 //! The rules that report problems of the verdict itself, and brokers that run without being ready.
 
-use crate::diagnosis::causes::Layer;
 use crate::diagnosis::finding::{Finding, Severity};
 use crate::diagnosis::health;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, USUAL_START};
@@ -8,32 +7,18 @@ use crate::error::code::ErrorCode;
 use crate::live::state::PodState;
 use crate::rabbitmq::pod_of;
 
-/// Returns the problems of the verdict for which no other rule knows a deeper cause.
-pub(super) fn problems(snapshot: &Snapshot) -> Vec<(Layer, Finding)> {
-    let mut findings = Vec::new();
-    for problem in &snapshot.problems {
-        let (layer, may_end_by_itself) = match problem.code {
-            ErrorCode::Journal => (Layer::Release, false),
-            ErrorCode::NodeLost => (Layer::Scheduling, false),
-            ErrorCode::AppStopped => (Layer::Boot, false),
-            ErrorCode::Frozen | ErrorCode::Partition | ErrorCode::Maintenance => {
-                (Layer::Cluster, false)
-            }
-            ErrorCode::MetadataStore => (Layer::Cluster, true),
-            ErrorCode::OtherData
-            | ErrorCode::Listener
-            | ErrorCode::Loopback
-            | ErrorCode::DamagedData => (Layer::Broker, false),
-            ErrorCode::StreamCoordinator => (Layer::Broker, true),
-            ErrorCode::NoEndpoints => (Layer::Access, false),
-            _ => continue,
-        };
+/// Returns the problems of the verdict with these codes.
+pub(super) fn problems(snapshot: &Snapshot, codes: &[ErrorCode]) -> Vec<Finding> {
+    let mut findings = snapshot.problems.clone();
+    findings.retain(|finding| codes.contains(&finding.code));
 
-        let mut finding = problem.clone();
+    // A Raft cluster lacks members for a moment whenever a broker restarts.
+    for finding in &mut findings {
+        let may_end_by_itself =
+            matches!(finding.code, ErrorCode::MetadataStore | ErrorCode::StreamCoordinator);
         if may_end_by_itself && snapshot.is_changing() {
             finding.severity = Severity::Information;
         }
-        findings.push((layer, finding));
     }
     findings
 }

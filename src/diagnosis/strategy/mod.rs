@@ -1,7 +1,5 @@
 //! The recovery strategies, the least harmful first. The evidence allows or refuses each of them.
 
-use serde_json::{Value, json};
-
 use super::evidence::broker_reading::MetadataStore;
 use super::evidence::metadata_repair::MetadataRepair;
 use super::evidence::{Conclusion, Evidence};
@@ -69,18 +67,6 @@ impl StrategyOption {
     /// Returns the estimated duration, such as `about 30 s`.
     pub fn time(&self) -> String {
         format!("about {} s", self.seconds)
-    }
-
-    pub fn to_json(&self) -> Value {
-        json!({
-            "strategy": self.strategy.word(),
-            "allowed": self.details.is_ok(),
-            "destroys": self.strategy.destroys(),
-            "way": self.details.as_ref().ok(),
-            "dataRisk": self.risk,
-            "seconds": self.seconds,
-            "refusal": self.details.as_ref().err(),
-        })
     }
 }
 

@@ -19,7 +19,7 @@ use loss::Announced;
 use snapshot::{Brokers, DataSnapshot};
 
 pub(crate) use loss::Loss;
-pub(super) use outcome::Comparison;
+pub(super) use outcome::{Comparison, DataCheck};
 
 mod activity;
 mod differences;

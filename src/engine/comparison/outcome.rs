@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -32,8 +32,26 @@ pub(crate) struct Comparison {
     pub(super) brokers_down: Option<&'static str>,
 }
 
+/// How much data was compared before and after a change. A count is `None` if it couldn't be read.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct DataCheck<'a> {
+    volumes: Option<u64>,
+    queues: Option<u64>,
+    messages: u64,
+    missing: &'a [Missing],
+    inconclusive: Vec<InconclusiveQueue<'a>>,
+    warnings: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct InconclusiveQueue<'a> {
+    #[serde(flatten)]
+    queue: &'a QueueName,
+    reason: Doubt,
+}
+
 /// A loss that the plan did not announce.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "camelCase")]
 pub(super) enum Missing {
     Volume {
@@ -56,7 +74,7 @@ pub(super) enum Missing {
     },
 }
 
-#[derive(Clone, Copy, Serialize)]
+#[derive(Clone, Copy, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum VolumeFate {
     Deleted,
@@ -65,7 +83,7 @@ pub(super) enum VolumeFate {
 }
 
 /// Why the comparison of a queue is inconclusive.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Doubt {
     SilentBefore,
@@ -162,20 +180,18 @@ impl Comparison {
         Some(failure)
     }
 
-    pub(crate) fn to_json(&self) -> Value {
-        let inconclusive = self.doubts.iter().flat_map(|(doubt, queues)| {
-            queues.iter().map(
-                move |queue| json!({"vhost": queue.vhost, "name": queue.name, "reason": doubt}),
-            )
+    pub(crate) fn data_check(&self) -> DataCheck<'_> {
+        let inconclusive = self.doubts.iter().flat_map(|(&reason, queues)| {
+            queues.iter().map(move |queue| InconclusiveQueue { queue, reason })
         });
-        json!({
-            "volumes": self.volumes,
-            "queues": self.queues,
-            "messages": self.messages,
-            "missing": self.missing,
-            "inconclusive": inconclusive.collect::<Vec<_>>(),
-            "warnings": self.warnings(),
-        })
+        DataCheck {
+            volumes: self.volumes,
+            queues: self.queues,
+            messages: self.messages,
+            missing: &self.missing,
+            inconclusive: inconclusive.collect(),
+            warnings: self.warnings(),
+        }
     }
 }
 

@@ -360,7 +360,8 @@ impl<'a> ReleaseLease<'a> {
 
     fn new_lease(&self) -> Lease {
         let process = machine::current_process();
-        let holder = format!("{} pid {} {}", self.context.user(), process.pid, self.plan.command);
+        let holder =
+            format!("{} (pid {}, {})", self.context.user(), process.pid, self.plan.command);
         Lease::new(holder, process, self.now())
     }
 

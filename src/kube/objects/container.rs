@@ -233,6 +233,11 @@ impl Probe {
         one_per_line(&self.exec.command)
     }
 
+    /// Returns whether the probe passes as long as the process of the Erlang VM exists.
+    pub(crate) fn only_looks_for_vm(&self) -> bool {
+        self.command().contains("beam.smp")
+    }
+
     /// Returns the name or the number of the port that the kubelet connects to.
     pub fn port(&self) -> Option<&str> {
         Some(&self.tcp_socket.port.as_ref().or(self.http_get.port.as_ref())?.0)

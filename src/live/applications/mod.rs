@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::failed_read::{self, FailedRead};
+use super::failed_read::{self, FailedRead, Read};
 use super::observe::StateQuery;
 use super::{Live, MAX_BROKERS};
 use crate::context::Context;
@@ -64,7 +64,7 @@ impl Applications {
         for (pod, answer) in answers {
             match answer {
                 Ok(sample) => samples.push((pod.as_str(), sample)),
-                Err(reason) => failed.push(FailedRead::new(format!("kubectl exec {pod}"), reason)),
+                Err(reason) => failed.push(FailedRead::new(Read::Broker(pod.to_owned()), reason)),
             }
         }
 

@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use serde_json::{Value, json};
-
 use super::{CredentialOrigin, ResolvedCredentials};
 use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
@@ -60,17 +58,6 @@ impl CredentialView {
             (_, PasswordView::Refused) => true,
             _ => false,
         }
-    }
-
-    fn to_json(&self) -> Value {
-        let cookie = self.cookie.as_ref().map(|cookie| json!({"fingerprint": cookie.long()}));
-        let password = match &self.password {
-            PasswordView::Unknown => Value::Null,
-            PasswordView::Is(fingerprint) => json!({"fingerprint": fingerprint.long()}),
-            PasswordView::Accepted => json!({"accepted": true}),
-            PasswordView::Refused => json!({"accepted": false}),
-        };
-        json!({"who": self.who, "erlangCookie": cookie, "password": password})
     }
 }
 
@@ -147,10 +134,6 @@ pub fn table(views: &[CredentialView]) -> String {
         lines.push(line.trim_end().to_owned());
     }
     lines.join("\n")
-}
-
-pub fn to_json(views: &[CredentialView]) -> Value {
-    views.iter().map(CredentialView::to_json).collect()
 }
 
 #[cfg(test)]

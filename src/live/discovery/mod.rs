@@ -10,7 +10,7 @@ use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::profile::errors::nearest;
-use crate::profile::{self, ProfileNotFound, Release, draft};
+use crate::profile::{self, OmittedName, ProfileNotFound, Release, draft};
 use crate::system::units::DnsLabel;
 use crate::text::{Command, Text, mqctl, text};
 use crate::ui::{output, prompt};
@@ -84,13 +84,11 @@ fn choose<'a>(
 ) -> Result<&'a Workload> {
     let command = &context.globals.command;
     let has_consent = context.globals.yes || context.globals.confirm.is_some();
-    // These leave the brokers running, and ask for the name before any loss.
-    let is_repair = matches!(command.as_str(), "recover" | "force-boot" | "restart");
     let titles: Vec<String> = candidates.iter().map(|workload| workload.title()).collect();
 
     let problem = match candidates {
         [only] if name.is_some() => return Ok(only),
-        [only] if !has_consent || is_repair || profile::is_name_optional(command) => {
+        [only] if !has_consent || context.globals.omitted_name != OmittedName::Refused => {
             output::print_status(format!("using the only release, {}", only.title()));
             return Ok(only);
         }
@@ -138,7 +136,8 @@ fn not_found(
         } else if let Some(workload) = existing.named(similar).first() {
             // A guess must not lead to a change of another release.
             let typed = context.globals.command.as_str();
-            let only_reads = context.operation.is_none() && profile::is_name_optional(typed);
+            let only_reads = context.operation.is_none()
+                && context.globals.omitted_name == OmittedName::MeansOnlyProfileOrRelease;
             let command = if only_reads { typed } else { "status" };
             Some(workload.command(context, command).into())
         } else if searched.is_restricted {

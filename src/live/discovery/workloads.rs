@@ -11,7 +11,7 @@ use crate::kube::kubectl;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::kube::objects::{self, rabbitmq_cluster};
 use crate::kube::target::Target;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::journal::{Journal, StoredJournal};
 use crate::live::ownership;
 use crate::system::process::{CommandOutput, CommandSpec};
@@ -189,7 +189,10 @@ impl Workloads {
         for (kind, reply) in ["statefulsets", "deployments", "configmaps"].iter().zip(replies) {
             let is_refused = kubectl::kind_of(&reply.stderr) == ErrorKind::PermissionDenied;
             if !kubectl::is_whole_list(reply) && (*kind == "statefulsets" || !is_refused) {
-                return Err(FailedRead::from_reply(&format!("kubectl get {kind}"), reply));
+                return Err(FailedRead::from_reply(
+                    Read::Other(format!("kubectl get {kind}")),
+                    reply,
+                ));
             }
         }
 

@@ -1,5 +1,6 @@
 //! The last operations on a release: when, who, what changed, and how it ended.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Journal;
@@ -43,7 +44,7 @@ pub enum Outcome {
 }
 
 /// A setting of the profile that has changed. Secrets in it are masked.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RecordedChange {
     /// Such as `resources.limits.memory`.
     pub field: String,

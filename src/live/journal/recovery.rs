@@ -1,5 +1,6 @@
 //! What the journal records about a recovery, so that any later run can continue it.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
@@ -32,7 +33,7 @@ pub struct TimedOutStrategy {
 }
 
 /// A way to start a cluster again after an outage.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[strum(serialize_all = "kebab-case")]
 pub enum Strategy {
@@ -79,7 +80,7 @@ impl Strategy {
 }
 
 /// What an allowed strategy does with each broker.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StrategyDetails {
     /// The brokers that start first; the most likely newest one is at the front. All others are
@@ -110,7 +111,7 @@ impl StrategyDetails {
 }
 
 /// The brokers of a cluster after a refused upgrade to 4.3, and the feature flags that they need.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MetadataRepair {
     /// The names (`rabbit@…`) of the brokers that ran without their metadata.
     pub damaged: Vec<String>,

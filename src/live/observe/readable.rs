@@ -7,13 +7,11 @@ use super::StateQuery;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
 use crate::kube::target::Target;
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::journal::StoredJournal;
 use crate::live::ownership;
 use crate::live::state::{ClusterState, Existence};
 use crate::system::process::CommandOutput;
-
-const GET: &str = "kubectl get";
 
 impl StateQuery<'_> {
     /// The state of the release, and the refused reads of Secrets and `ConfigMaps`. The other
@@ -53,10 +51,13 @@ impl StateQuery<'_> {
             return Err(empty_answer().into());
         }
 
-        let failed_reads = refused
-            .into_iter()
-            .map(|line| FailedRead::from_failure(GET, kubectl::from_error_line(GET, line)))
-            .collect();
+        let mut failed_reads = Vec::new();
+        for line in refused {
+            let read =
+                if line.contains("configmaps \"") { Read::ConfigMaps } else { Read::Objects };
+            let failure = kubectl::from_error_line(&read.to_string(), line);
+            failed_reads.push(FailedRead::from_failure(read, failure));
+        }
         Ok((state, failed_reads))
     }
 }
@@ -72,7 +73,7 @@ impl ClusterState {
 
         let reason = "helm lists no release, although the StatefulSet belongs to one";
         let hint = "use the HELM_DRIVER that the release was installed with";
-        Some(FailedRead::new("helm list", reason).hint(hint))
+        Some(FailedRead::new(Read::HelmList, reason).hint(hint))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -16,7 +17,7 @@ use crate::text::{Command, mqctl};
 pub const SCHEDULE: &str = "mqctl/backup-schedule";
 
 /// The time at which a backup began, in UTC, such as `2026-12-26T02-00-00Z`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
 #[serde(try_from = "String")]
 pub struct BackupId(String);
 
@@ -53,7 +54,7 @@ impl fmt::Display for BackupId {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 pub struct BackupNote {
     pub id: BackupId,
     /// Anyone in the namespace can change it, so mqctl shows it but never opens it.

@@ -16,9 +16,18 @@ use crate::live::observe::require_readable;
 use crate::system::digest;
 use crate::system::process::{CommandOutput, CommandRunner, CommandSpec, Program};
 
-/// The beginning of the name of the digest that tells whether a pod has started, also if it serves
-/// no clients.
-const START_OF: &str = "the start of ";
+/// What a digest stands for. `Display` names it for the user.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
+enum Subject {
+    /// An object, by its kind and name.
+    #[strum(to_string = "{0} {1}")]
+    Object(String, String),
+    #[strum(to_string = "the Helm release")]
+    HelmRelease,
+    /// Whether this pod has started, even if it serves no clients.
+    #[strum(to_string = "the start of {0}")]
+    Start(String),
+}
 
 /// The reads that a plan rests on, and a digest of each object that they found. The default rests
 /// on nothing.
@@ -30,8 +39,7 @@ struct Reading {
     release: String,
     names: ResourceNames,
     calls: Vec<CommandSpec>,
-    /// The key is the name for the user, such as `StatefulSet prodmq`.
-    digests: BTreeMap<String, String>,
+    digests: BTreeMap<Subject, String>,
 }
 
 impl Baseline {
@@ -70,24 +78,24 @@ impl Baseline {
         let replies = tools.run_all(&before.calls);
         let now = before.digests_of(&replies.into_iter().collect::<Result<Vec<_>>>()?)?;
 
-        let names: BTreeSet<&String> = before.digests.keys().chain(now.keys()).collect();
-        Ok(names
+        let subjects: BTreeSet<&Subject> = before.digests.keys().chain(now.keys()).collect();
+        Ok(subjects
             .into_iter()
-            .filter(|name| is_destructive || !name.starts_with(START_OF))
-            .filter(|&name| before.digests.get(name) != now.get(name))
-            .cloned()
+            .filter(|subject| is_destructive || !matches!(subject, Subject::Start(_)))
+            .filter(|&subject| before.digests.get(subject) != now.get(subject))
+            .map(Subject::to_string)
             .collect())
     }
 }
 
 impl Reading {
-    fn digests_of(&self, replies: &[CommandOutput]) -> Result<BTreeMap<String, String>> {
+    fn digests_of(&self, replies: &[CommandOutput]) -> Result<BTreeMap<Subject, String>> {
         let mut facts = BTreeMap::new();
         for (call, reply) in self.calls.iter().zip(replies) {
             if call.program == Program::Helm {
                 if let Some(release) = helm::read_list(reply)? {
                     let fact = json!([release.revision, release.status]);
-                    facts.insert("the Helm release".to_owned(), fact);
+                    facts.insert(Subject::HelmRelease, fact);
                 }
                 continue;
             }
@@ -95,25 +103,26 @@ impl Reading {
             require_readable(reply)?;
             for object in kubectl::items(reply) {
                 let name = objects::name(&object);
+                let subject = Subject::Object(objects::kind(&object).to_owned(), name.to_owned());
                 if objects::kind(&object) == "Pod" && self.names.is_broker_pod(name) {
                     // A pod that crashes or boots changes all the time, so only these two steps
                     // count.
                     let pod = BrokerPod::read(&object, &self.names.container)?;
                     if pod.is_running() || pod.restarts > 0 {
-                        facts.insert(format!("{START_OF}{name}"), json!(pod.uid));
+                        facts.insert(Subject::Start(name.to_owned()), json!(pod.uid));
                     }
                     if pod.state == PodState::Ready {
-                        facts.insert(format!("Pod {name}"), json!(pod.uid));
+                        facts.insert(subject, json!(pod.uid));
                     }
                 } else if let Some(fact) = self.relevant_part(&object) {
-                    facts.insert(format!("{} {name}", objects::kind(&object)), fact);
+                    facts.insert(subject, fact);
                 }
             }
         }
 
         // A plan must not contain the data of a Secret.
         let digest = |fact: Value| digest::sha256_prefix([fact.to_string().as_bytes()], 32);
-        Ok(facts.into_iter().map(|(name, fact)| (name, digest(fact))).collect())
+        Ok(facts.into_iter().map(|(subject, fact)| (subject, digest(fact))).collect())
     }
 
     /// Selects what a planner may have relied on. The `resourceVersion` would not do: controllers

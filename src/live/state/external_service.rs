@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::ClusterState;
 use crate::kube::objects::{Service, ServicePort};
@@ -20,6 +21,23 @@ pub struct ExternalAddress {
     addresses: Vec<String>,
     /// The name and the number of each port.
     ports: Vec<(String, u16)>,
+}
+
+/// How clients outside the cluster reach a Service. The lists are empty until it has an address.
+#[derive(Default, Serialize, JsonSchema)]
+pub(crate) struct ServiceSummary {
+    #[serde(rename = "type")]
+    pub(crate) kind: String,
+    pub(crate) addresses: Vec<String>,
+    pub(crate) ports: Vec<NamedPort>,
+    /// A connection string for each port, without a password.
+    pub(crate) connections: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NamedPort {
+    name: String,
+    port: u16,
 }
 
 impl ExternalAddress {
@@ -68,15 +86,14 @@ impl ExternalAddress {
         (self.address(), number, amqp.is_some())
     }
 
-    pub fn to_json(&self, user: &str) -> Value {
-        let ports: Vec<Value> =
-            self.ports.iter().map(|(name, number)| json!({"name": name, "port": number})).collect();
-        json!({
-            "type": self.kind,
-            "addresses": self.addresses,
-            "ports": ports,
-            "connections": self.urls(user),
-        })
+    pub(crate) fn summary(&self, user: &str) -> ServiceSummary {
+        let ports = self.ports.iter().cloned().map(|(name, port)| NamedPort { name, port });
+        ServiceSummary {
+            kind: self.kind.clone(),
+            addresses: self.addresses.clone(),
+            ports: ports.collect(),
+            connections: self.urls(user),
+        }
     }
 }
 
@@ -130,6 +147,8 @@ pub(crate) fn describe_port(port: &ServicePort) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
     use crate::kube::objects;
 

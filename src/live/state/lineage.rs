@@ -7,6 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::Display;
 
@@ -27,7 +28,7 @@ const MAX_LOSSES: usize = 20;
 const MAX_BYTES: usize = 64 << 10;
 
 /// Whose data a backup contains, and which losses came before it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub struct Lineage {
     pub(crate) brokers: Vec<BrokerData>,
@@ -35,7 +36,7 @@ pub struct Lineage {
     pub(crate) losses: Vec<DataLoss>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BrokerData {
     pub(crate) pod: String,
@@ -45,7 +46,7 @@ pub(crate) struct BrokerData {
     pub(crate) has_sole_copies: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 pub(crate) struct DataLoss {
     /// The last backup from before the loss.
     pub(crate) backup: BackupNote,
@@ -53,7 +54,7 @@ pub(crate) struct DataLoss {
     pub(crate) noticed: Timestamp,
 }
 
-#[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Display, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum LossCause {
     #[strum(to_string = "the brokers started over with empty volumes")]

@@ -28,6 +28,7 @@ pub(crate) use from_objects::read_secret;
 pub use helm_records::UnusableRecord;
 pub use pod::{BrokerPod, PodState, VolumeNode};
 pub use scaled_to_zero::ScaledToZero;
+pub(crate) use scaled_to_zero::StoppedBy;
 pub(crate) use secret_annotations::is_tag;
 pub use secret_annotations::{COPIES_ANNOTATION, IMAGE_TAG, SecretAnnotations};
 pub use stateful_set::BrokerSet;

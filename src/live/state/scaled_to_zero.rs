@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::live::journal::Stop;
 
@@ -23,6 +25,16 @@ struct ReplicasChange {
     time: String,
 }
 
+/// Who scaled the release to zero, and when.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct StoppedBy<'a> {
+    /// The program that changed `replicas`.
+    manager: Option<&'a str>,
+    time: Option<String>,
+    /// The user who ran `mqctl stop`.
+    user: Option<&'a str>,
+}
+
 impl ScaledToZero {
     /// Returns nothing if the StatefulSet should have pods. `managedFields` exist only if the query
     /// asked for them.
@@ -37,15 +49,15 @@ impl ScaledToZero {
         Some(Self { stopped: stop.cloned(), change })
     }
 
-    pub fn to_json(&self) -> Value {
+    pub(crate) fn summary(&self) -> StoppedBy<'_> {
         let change = self.change.as_ref();
         let stopped_at = self.stopped.as_ref().map(|stop| stop.since.to_string());
 
-        json!({
-            "manager": change.map(|change| &change.manager),
-            "time": stopped_at.or(change.map(|change| change.time.clone())),
-            "user": self.stopped.as_ref().map(|stop| &stop.user),
-        })
+        StoppedBy {
+            manager: change.map(|change| change.manager.as_str()),
+            time: stopped_at.or(change.map(|change| change.time.clone())),
+            user: self.stopped.as_ref().map(|stop| stop.user.as_str()),
+        }
     }
 }
 
@@ -75,6 +87,8 @@ impl ReplicasChange {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn set(replicas: u64, managers: &Value) -> Value {

@@ -1,6 +1,8 @@
 //! The operation that an earlier mqctl process has left half done, and the ways out.
 
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
 
 use super::ClusterState;
 use crate::context::operation::OperationKind;
@@ -13,10 +15,12 @@ use crate::system::timestamp::Timestamp;
 use crate::text::{Command, Text, mqctl, text};
 
 /// An operation that is half done, and that no running process works on.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Unfinished {
+    #[serde(skip)]
     pub kind: OperationKind,
     /// A sentence such as "an upgrade of `prodmq` was interrupted".
+    #[serde(rename = "message")]
     pub description: String,
     pub finish: Command,
     pub abandon: Command,
@@ -204,9 +208,5 @@ impl Unfinished {
     pub(crate) fn text(&self) -> Text {
         let (finish, abandon) = (self.finish.clone(), self.abandon.clone());
         text![&self.description, "; finish it: ", finish, "; or abandon it: ", abandon]
-    }
-
-    pub(crate) fn to_json(&self) -> Value {
-        json!({"message": self.description, "finish": self.finish, "abandon": self.abandon})
     }
 }

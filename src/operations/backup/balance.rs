@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::counts::STOPPING_SECONDS;
@@ -19,7 +20,7 @@ const STOPPING: u64 = 1000 * STOPPING_SECONDS;
 const MOST_HOPS: usize = 32;
 
 /// Where the messages of one queue are after a restore.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Balance {
     #[serde(flatten)]

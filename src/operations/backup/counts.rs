@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::balance::{self, Balance};
 use super::delays::{self, Holds};
@@ -13,7 +14,7 @@ use super::manifest::Manifest;
 use super::repository::Backup;
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
-use crate::engine::report::TaskOutput;
+use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Step, Task, wait};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -41,7 +42,8 @@ pub(super) fn fetch(run: &Execution<'_>, pod: &str) -> Result<Census> {
 }
 
 /// The balance of each queue of a backup, the losses first.
-#[derive(Default)]
+#[derive(Default, Serialize, JsonSchema)]
+#[serde(rename = "RestoredQueues")]
 pub(crate) struct CountComparison(Vec<Balance>);
 
 impl CountComparison {
@@ -79,9 +81,13 @@ impl CountComparison {
     }
 }
 
+impl ReportSection for CountComparison {
+    const KEY: &'static str = "queues";
+}
+
 impl TaskOutput for CountComparison {
-    fn to_json(&self) -> Option<(&'static str, Value)> {
-        Some(("queues", json!(self.0)))
+    fn section(&self) -> Option<Section> {
+        Some(Section::new(self))
     }
 
     fn result(&self) -> Option<Page> {

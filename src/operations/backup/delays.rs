@@ -41,7 +41,7 @@ impl<'a> Unit<'a> {
         match queue.kind {
             QueueType::Classic => queue.members.first().map(|broker| Self::Broker(broker)),
             QueueType::Quorum => Some(Self::QuorumQueue(&queue.id.name)),
-            QueueType::Stream => None,
+            QueueType::Stream | QueueType::Other => None,
         }
     }
 }

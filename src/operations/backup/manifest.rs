@@ -190,7 +190,7 @@ impl Manifest {
         let is_member = |copy: &BrokerCopy| queue.members.contains(&copy.node);
         match queue.kind {
             QueueType::Stream => self.copies.iter().rposition(is_member),
-            QueueType::Classic | QueueType::Quorum => self.copies.iter().position(is_member),
+            _ => self.copies.iter().position(is_member),
         }
     }
 

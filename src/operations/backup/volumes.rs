@@ -6,7 +6,9 @@ use super::archive::Mount;
 use crate::engine::{Condition, Step};
 use crate::kube::helper_pod::{self, HelperPod};
 use crate::kube::kubectl;
+use crate::kube::objects;
 use crate::kube::objects::Kind;
+use crate::kube::objects::container::Probe;
 use crate::live::state::ClusterState;
 use crate::operations::brokers::offline::PodFate;
 use crate::profile::Release;
@@ -35,7 +37,7 @@ impl Volumes<'_> {
     /// Whether Kubernetes would restart a container in which only the Erlang VM runs.
     pub(super) fn needs_helper_pods(&self) -> bool {
         let probe = &container(self.set, &self.release.names.container)["livenessProbe"];
-        !probe.is_null() && !probe.to_string().contains("beam.smp")
+        !probe.is_null() && !objects::parse::<Probe>(probe).is_ok_and(|it| it.only_looks_for_vm())
     }
 
     /// Whether a pod would never become ready while one of its virtual hosts is held back.

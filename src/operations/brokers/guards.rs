@@ -7,7 +7,8 @@ use anyhow::Result;
 use serde_json::json;
 
 use crate::context::Context;
-use crate::diagnosis::lint::{self, LintWarning};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::lint;
 use crate::engine::{Guard, Impact, Loss, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -157,7 +158,7 @@ impl DataInPods {
             return None;
         }
 
-        forecast(live).into_iter().find_map(|LintWarning { code, fix, .. }| {
+        forecast(live).into_iter().find_map(|Finding { code, fix, .. }| {
             let reason = match code {
                 ErrorCode::Ephemeral => "keeps its data in its pods",
                 ErrorCode::NodeName => "finds its data by the addresses of its pods",
@@ -232,7 +233,7 @@ impl Guard for ReferenceGuard {
 }
 
 /// The lint warnings for the StatefulSet as it is now.
-pub(super) fn forecast(live: &Live) -> Vec<LintWarning> {
+pub(super) fn forecast(live: &Live) -> Vec<Finding> {
     let manifest = Vec::from_iter(live.manifest());
     lint::beside(lint::of_profile(live.release(), &manifest), live, live.release())
 }

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 
 use super::guards::{self, ReferenceGuard, WHEN_DELETED, WHEN_SCALED};
 use super::kubectl::{self, Grace};
+use crate::diagnosis::lint;
 use crate::engine::{Condition, Step};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -234,7 +235,7 @@ fn warnings(live: &Live, reason: &Shutdown) -> Vec<Text> {
     if matches!(reason, Shutdown::Stop { .. } | Shutdown::NewCookie) {
         let forecast = guards::forecast(live).into_iter();
         let deadlocks = forecast.filter(|warning| warning.code == ErrorCode::KhepriLeader);
-        warnings.extend(deadlocks.map(|warning| warning.in_one_line().into()));
+        warnings.extend(deadlocks.map(|warning| lint::in_one_line(&warning).into()));
     }
 
     if !matches!(reason, Shutdown::Purge) {

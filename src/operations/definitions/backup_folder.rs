@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::context::Context;
@@ -30,7 +31,7 @@ pub(crate) struct BackupFolder {
 }
 
 /// A file with definitions, and its age.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SavedDefinitions {
     pub(crate) file: PathBuf,

@@ -7,7 +7,7 @@ use super::steps::{distribution, recreate_statefulset};
 use super::version_check;
 use crate::chart::{EmbeddedChart, profile_hint};
 use crate::diagnosis::drift::{self, Difference, DriftInput, Remedy};
-use crate::diagnosis::lint::LintWarning;
+use crate::diagnosis::finding::Finding;
 use crate::engine::ExpectedHealth;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -356,8 +356,8 @@ fn fatal_forecast(change: &ReleaseChange<'_>) -> Option<Failure> {
         _ => false,
     });
 
-    let LintWarning { code, subject, message, fix } = fatal?;
-    Some(refusal(*code, &format!("`{subject}`: {message}")).hint(fix))
+    let Finding { code, subjects, title, fix, .. } = fatal?;
+    Some(refusal(*code, &format!("`{}`: {title}", subjects.join(", "))).hint(fix))
 }
 
 /// Refuses an upgrade that restarts the brokers if one of them is missing. A rolling restart stops

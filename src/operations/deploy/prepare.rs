@@ -20,7 +20,8 @@ use crate::context::Context;
 use crate::context::operation::OperationKind;
 use crate::definitions::{Definitions, DefinitionsFile};
 use crate::diagnosis::drift::{Difference, DriftInput, exposure};
-use crate::diagnosis::lint::{self, LintWarning};
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::lint;
 use crate::engine::{Impact, Overview, Plan, lease};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -402,7 +403,7 @@ fn require_new_objects_accepted(
     require_accepted(&context.tools, target, namespace, objects)
 }
 
-fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<LintWarning> {
+fn find_risks(change: &ReleaseChange<'_>, objects: &[Value]) -> Vec<Finding> {
     let ReleaseChange { release, state, .. } = *change;
     let profile = &release.profile;
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::definitions::Import;
 use crate::diagnosis::drift::Difference;
 use crate::diagnosis::drift::exposure::ExposeInput;
-use crate::diagnosis::lint::LintWarning;
+use crate::diagnosis::finding::Finding;
 use crate::helm::ChartSource;
 use crate::live::Live;
 use crate::live::credentials::ResolvedCredentials;
@@ -45,7 +45,7 @@ pub struct ReleaseChange<'a> {
     /// the brokers lack.
     pub import: Option<&'a Import>,
     /// Lint warnings for the objects that Helm has rendered.
-    pub forecast: &'a [LintWarning],
+    pub forecast: &'a [Finding],
     /// Differences between the release and the profile.
     pub drift: &'a [Difference],
 }

@@ -4,12 +4,14 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::chart::ResourceNames;
 use crate::diagnosis::drift::exposure::missing_address;
 use crate::engine::execution::Execution;
-use crate::engine::report::TaskOutput;
+use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Task, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
@@ -18,7 +20,7 @@ use crate::kube::objects::{self, Service};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::observe::events;
-use crate::live::state::external_service::ExternalAddress;
+use crate::live::state::external_service::{ExternalAddress, ServiceSummary};
 use crate::profile::exposure::host_port;
 use crate::system::network;
 use crate::system::units::format_duration;
@@ -170,11 +172,22 @@ struct ReachableAddress {
     answers: bool,
 }
 
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct TestedService {
+    #[serde(flatten)]
+    service: ServiceSummary,
+    /// Whether mqctl could connect to the address.
+    answers: bool,
+}
+
+impl ReportSection for TestedService {
+    const KEY: &'static str = "exposed";
+}
+
 impl TaskOutput for ReachableAddress {
-    fn to_json(&self) -> Option<(&'static str, Value)> {
-        let mut json = self.address.to_json(&self.username);
-        json["answers"] = self.answers.into();
-        Some(("exposed", json))
+    fn section(&self) -> Option<Section> {
+        let service = self.address.summary(&self.username);
+        Some(Section::new(&TestedService { service, answers: self.answers }))
     }
 
     fn result(&self) -> Option<Page> {

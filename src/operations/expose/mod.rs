@@ -1,5 +1,5 @@
 //! Manages the Service for clients outside the cluster.
 
-mod external_address;
+pub(crate) mod external_address;
 pub(crate) mod open_users;
 pub mod planner;

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::{Execution, timed_out};
-use crate::engine::report::TaskOutput;
+use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Task, wait};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -300,7 +300,7 @@ fn still_connected(name: &str, clients: &[ClientConnection]) -> String {
 }
 
 /// The numbers of queues and of messages in a cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub(crate) struct Totals {
     pub(crate) queues: usize,
     pub(crate) messages: u64,
@@ -313,7 +313,7 @@ impl Totals {
 }
 
 /// The totals of the old and of the new cluster of a migration.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub(crate) struct BothTotals {
     pub(crate) old: Totals,
     pub(crate) new: Totals,
@@ -349,6 +349,20 @@ impl TransferResult {
     }
 }
 
+/// The queues and messages before and after a migration.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Migrated<'a> {
+    before: BothTotals,
+    after: Option<BothTotals>,
+    /// Queues of the old cluster that the new cluster does not have.
+    missing: &'a [String],
+    warnings: Vec<String>,
+}
+
+impl ReportSection for Migrated<'_> {
+    const KEY: &'static str = "moved";
+}
+
 impl TaskOutput for TransferResult {
     /// Returns whether queues are missing, or messages that no client can have consumed.
     fn has_losses(&self) -> bool {
@@ -375,19 +389,20 @@ impl TaskOutput for TransferResult {
     }
 
     /// Returns `None` if nothing was counted.
-    fn to_json(&self) -> Option<(&'static str, Value)> {
-        let moved = json!({
-            "before": self.before?,
-            "after": self.after,
-            "missing": self.missing,
-            "warnings": self.warnings(),
-        });
-        Some(("moved", moved))
+    fn section(&self) -> Option<Section> {
+        Some(Section::new(&Migrated {
+            before: self.before?,
+            after: self.after,
+            missing: &self.missing,
+            warnings: self.warnings(),
+        }))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn moved(certain: u64, after: u64, served: bool) -> TransferResult {
@@ -411,7 +426,7 @@ mod tests {
         let lacks = TransferResult { missing: vec!["/ a".to_owned()], ..moved(9, 9, true) };
         assert!(lacks.has_losses());
         assert_eq!(lacks.warnings(), ["1 queue missing in the new cluster: / a"]);
-        assert_eq!(lacks.to_json().unwrap().1["missing"], json!(["/ a"]));
-        assert_eq!(TransferResult::default().to_json(), None);
+        assert_eq!(lacks.section().unwrap().1["missing"], json!(["/ a"]));
+        assert!(TransferResult::default().section().is_none());
     }
 }

@@ -23,7 +23,7 @@ use crate::kube::objects;
 use crate::kube::objects::pod::PodSpec;
 use crate::kube::objects::stateful_set::StatefulSet;
 use crate::live::credentials::{self, UnfinishedRotation};
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::live::journal::{RecoveryInProgress, TimedOutStrategy};
 use crate::live::observe::permissions::{INSTALL_PERMISSIONS, STRATEGY_PERMISSIONS};
 use crate::live::observe::{
@@ -84,7 +84,7 @@ impl Outage {
         };
         let mut state = if permissions.is_empty() {
             Live::observe(&context.tools, &query)
-                .map_err(|error| unknown(context, "Evidence", &desired.target, error))?
+                .map_err(|error| unknown(context, &desired.target, error))?
         } else {
             lease::observe_when_free(context, &query)?
         };
@@ -92,8 +92,7 @@ impl Outage {
         let release = state.release().clone();
         let Release { profile, target, .. } = &release;
         require_permissions_in(permissions, &state, target)?;
-        require_readable_journal(&state)
-            .map_err(|error| unknown(context, "Evidence", target, error))?;
+        require_readable_journal(&state).map_err(|error| unknown(context, target, error))?;
         chart_match::require_match(&release, state.stateful_set_spec(), None)?;
         fetch_volume_nodes(&context.tools, &release, &mut state)?;
 
@@ -107,7 +106,7 @@ impl Outage {
             let listed = context.tools.run(&helm::list(target));
             match listed.and_then(|reply| helm::read_list(&reply)) {
                 Ok(listed) => state.release = Existence::read(listed),
-                Err(error) => readings.failed.push(FailedRead::from_error("helm list", error)),
+                Err(error) => readings.failed.push(FailedRead::from_error(Read::HelmList, error)),
             }
 
             let expected = &ExpectedHealth::of(&release);

@@ -233,11 +233,7 @@ impl Task for ReadVolumes {
 #[derive(Default)]
 struct VolumeOutputs(Vec<Result<String, String>>);
 
-impl TaskOutput for VolumeOutputs {
-    fn to_json(&self) -> Option<(&'static str, Value)> {
-        None
-    }
-}
+impl TaskOutput for VolumeOutputs {}
 
 /// Waits until the helper pods have printed everything. Their output is complete a second or two
 /// before Kubernetes reports that they have ended.

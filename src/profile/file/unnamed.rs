@@ -8,40 +8,28 @@ use crate::error::{ErrorKind, Failure};
 use crate::text::{Command, mqctl};
 use crate::ui::output;
 
-/// The commands that use the only profile. All others need its name, because they can delete data
-/// or lock clients out: an empty variable in `mqctl delete $NAME --yes` must not select a cluster.
-const NAME_IS_OPTIONAL: &[&str] = &[
-    "backup list",
-    "backup verify",
-    "bundle",
-    "check",
-    "clients list",
-    "connect",
-    "queues list",
-    "queues show",
-    "credentials show",
-    "definitions export",
-    "doctor",
-    "history",
-    "inspect",
-    "install",
-    "logs",
-    "plan",
-    "queues peek",
-    "start",
-    "status",
-    "upgrade",
-];
-
-pub(crate) fn is_name_optional(command: &str) -> bool {
-    NAME_IS_OPTIONAL.contains(&command)
+/// What a command does without NAME, if there is only one candidate.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OmittedName {
+    /// The command can delete data or lock clients out: an empty variable in `mqctl delete $NAME
+    /// --yes` must not select a cluster.
+    #[default]
+    Refused,
+    /// The command is a repair that leaves the brokers running and asks for the name before any
+    /// loss. It takes the only release of the cluster, but no profile.
+    MeansOnlyRelease,
+    MeansOnlyProfileOrRelease,
 }
 
 /// Returns the path of the only profile, and tells the user about it.
 ///
 /// # Errors
 /// No profile exists, several exist, or the command needs the name.
-pub(crate) fn only_profile(search_path: &SearchPath, command: &str) -> Result<PathBuf, Failure> {
+pub(crate) fn only_profile(
+    search_path: &SearchPath,
+    command: &str,
+    omitted: OmittedName,
+) -> Result<PathBuf, Failure> {
     // Some commands load their profile twice.
     static NOTICE: Once = Once::new();
 
@@ -50,7 +38,7 @@ pub(crate) fn only_profile(search_path: &SearchPath, command: &str) -> Result<Pa
             let hint = mqctl!["init", "prodmq"].comment("creates profiles/prodmq.yaml");
             Err(missing_name("no profile exists").hint(hint))
         }
-        [only] if is_name_optional(command) => {
+        [only] if omitted == OmittedName::MeansOnlyProfileOrRelease => {
             NOTICE.call_once(|| {
                 output::print_status(format!("using the only profile, {}", only.path.display()));
             });

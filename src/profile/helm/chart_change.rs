@@ -1,6 +1,8 @@
 //! Checks whether a release can change its chart and keep its volumes, and sets the plugins of a
 //! chart.
 
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::chart::ResourceNames;
@@ -58,7 +60,7 @@ const IMPLIED: &[&str] = &[
 ];
 
 /// A property that a broker needs to find its data, in the old chart and in the new one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LayoutComparison {
     pub what: &'static str,
     pub old: String,

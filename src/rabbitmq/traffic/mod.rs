@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Sum;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::queues::QueueName;
@@ -34,7 +35,9 @@ pub struct Traffic {
 }
 
 /// All connections of one user from one address count as one client.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema,
+)]
 pub struct ClientId {
     /// Empty for a plugin inside a broker.
     pub address: String,
@@ -43,7 +46,7 @@ pub struct ClientId {
 
 /// What is idle has no consumer, and has passed no message during the sample. What is short began
 /// and ended during the sample.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Client {
     /// The name of one of its connections, or else of its library. The client has chosen it.

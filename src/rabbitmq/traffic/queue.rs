@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{ClientId, Count};
 use crate::rabbitmq::dead_letters::AtMostOnce;
+use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::queues::{QueueCounts, QueueName};
 use crate::system::units::{approximate, whole};
 
@@ -15,9 +16,8 @@ use crate::system::units::{approximate, whole};
 #[serde(default, rename_all = "camelCase")]
 pub struct QueueTraffic {
     pub id: QueueName,
-    /// `classic`, `quorum`, `stream` or `other`.
     #[serde(rename = "type")]
-    pub kind: String,
+    pub kind: QueueType,
     /// `None` if the queue does not answer.
     pub counts: Option<QueueCounts>,
     /// Messages per second. Only the largest queues of each broker are read twice.
@@ -99,7 +99,7 @@ impl Flow {
 
 impl QueueTraffic {
     pub fn is_stream(&self) -> bool {
-        self.kind == "stream"
+        self.kind == QueueType::Stream
     }
 
     pub fn messages(&self) -> u64 {

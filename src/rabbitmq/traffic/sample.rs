@@ -6,6 +6,7 @@ use std::iter::Sum;
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -198,7 +199,7 @@ pub enum LinkKind {
 }
 
 /// The connections of one broker, and its messages per second.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 pub struct Activity {
     pub connections: u64,
     #[serde(rename(serialize = "inPerSecond"))]

@@ -32,20 +32,28 @@ use crate::harness::setup::Setup;
 type Idle = Arc<Mutex<Vec<Release>>>;
 
 pub(crate) fn tests() -> Vec<Test> {
-    let mut pools: Vec<(Setup, Idle)> = Vec::new();
-    let mut tests = applications::tests();
+    // Rows with the same setup follow each other, so that few idle brokers exist at any time.
+    let mut by_setup: Vec<(Setup, Vec<Fault>)> = Vec::new();
     for fault in faults::all() {
-        let known = pools.iter().find(|(setup, _)| *setup == fault.setup);
-        let idle = known.map(|(_, idle)| Arc::clone(idle)).unwrap_or_default();
-        pools.push((fault.setup, Arc::clone(&idle)));
+        match by_setup.iter_mut().find(|(setup, _)| *setup == fault.setup) {
+            Some((_, rows)) => rows.push(fault),
+            None => by_setup.push((fault.setup, vec![fault])),
+        }
+    }
 
-        let test = Test::new(fault.name, move || run(&fault, &idle)).sharing(fault.setup);
-        let test = fault.setup.if_possible(test);
-        let test =
-            if fault.needs_whole_cluster { test.alone().on_test_cluster("ipv4") } else { test };
-        tests.push(if fault.is_core { test } else { test.long() });
+    let mut tests = applications::tests();
+    for (_, rows) in by_setup {
+        let idle = Idle::default();
+        tests.extend(rows.into_iter().map(|fault| test(fault, Arc::clone(&idle))));
     }
     tests
+}
+
+fn test(fault: Fault, idle: Idle) -> Test {
+    let test = Test::new(fault.name, move || run(&fault, &idle)).sharing(fault.setup);
+    let test = fault.setup.if_possible(test);
+    let test = if fault.needs_whole_cluster { test.alone().on_test_cluster("ipv4") } else { test };
+    if fault.is_core { test } else { test.long() }
 }
 
 fn run(fault: &Fault, idle: &Idle) {

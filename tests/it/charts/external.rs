@@ -152,17 +152,10 @@ fn shows_how_a_profile_maps_to_another_chart() {
     stdout | image     rabbitmq:4.3.6-management
     stdout | 
     stdout | chart defaults that mqctl overrides, unless `values:` sets them
-    stdout | podManagementPolicy: Parallel                                                                                                          pods that start in order wait for each other for ever after a full shutdown
-    stdout | customLivenessProbe.exec.command: ["rabbitmq-diagnostics","-q","ping"]                                                                 the default probe logs in, so it kills the brokers after a password change
-    stdout | customLivenessProbe.failureThreshold: 6
-    stdout | customLivenessProbe.initialDelaySeconds: 120
-    stdout | customLivenessProbe.periodSeconds: 30
-    stdout | customLivenessProbe.timeoutSeconds: 20
-    stdout | customReadinessProbe.exec.command: ["sh","-c","rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"]   the default probe logs in, so no pod is ready after a password change
-    stdout | customReadinessProbe.initialDelaySeconds: 10
-    stdout | customReadinessProbe.periodSeconds: 30
-    stdout | customReadinessProbe.timeoutSeconds: 20
-    stdout | resources.limits.ephemeral-storage: 2Gi                                                                                                the default preset limits a broker to 384Mi of memory, and throttles its CPU
+    stdout | podManagementPolicy: Parallel                pods that start in order wait for each other for ever after a full shutdown
+    stdout | customLivenessProbe                          the default probe logs in, so it kills the brokers after a password change
+    stdout | customReadinessProbe                         the default probe logs in, so no pod is ready after a password change
+    stdout | resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory, and throttles its CPU
     stdout | resources.limits.memory: 1Gi
     stdout | resources.requests.cpu: 250m
     stdout | resources.requests.ephemeral-storage: 50Mi

@@ -51,26 +51,19 @@ fn plan_names_corrected_chart_defaults() {
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
       6  reads     compare with profile             version, settings, plugins, volume size and address
     ");
-    assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @r#"
+    assert_snapshot!(plan("bitnami", "4.1.3", ", resources: {limits: {memory: 1Gi}}").stdout, @r"
     test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.1.3 · 3 brokers · 8Gi default class
 
       1  changes   Secret prodmq-mqctl-credentials  Erlang cookie and password: generated, 32 characters; also creates namespace rabbitmq
       2  changes   prodmq.secrets.yaml              Erlang cookie and password: same as in the Secret, mode 0600
       3  changes   helm install                     1 StatefulSet, 2 Services, and the other objects of the chart
-                   podManagementPolicy: Parallel                                                                                                          pods that start in order wait for each other for ever after a full shutdown
-                   customLivenessProbe.exec.command: ["rabbitmq-diagnostics","-q","ping"]                                                                 the default probe logs in, so it kills the brokers after a password change
-                   customLivenessProbe.failureThreshold: 6
-                   customLivenessProbe.initialDelaySeconds: 120
-                   customLivenessProbe.periodSeconds: 30
-                   customLivenessProbe.timeoutSeconds: 20
-                   customReadinessProbe.exec.command: ["sh","-c","rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"]   the default probe logs in, so no pod is ready after a password change
-                   customReadinessProbe.initialDelaySeconds: 10
-                   customReadinessProbe.periodSeconds: 30
-                   customReadinessProbe.timeoutSeconds: 20
+                   podManagementPolicy: Parallel   pods that start in order wait for each other for ever after a full shutdown
+                   customLivenessProbe             the default probe logs in, so it kills the brokers after a password change
+                   customReadinessProbe            the default probe logs in, so no pod is ready after a password change
       4  waits     3 brokers booted                 up to 10m
       5  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
       6  reads     compare with profile             version, settings, plugins, volume size and address
-    "#);
+    ");
 }
 
 #[test]

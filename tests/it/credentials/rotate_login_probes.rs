@@ -68,6 +68,7 @@ fn recognizes_probes_that_do_not_log_in() {
     let world = running("groundhog2k", "2.3.6", "");
     for (command, code) in [
         ("rabbitmq-diagnostics -q check_running", 0),
+        ("grep -qs beam.smp /proc/[0-9]*/comm", 0),
         ("rabbitmqctl authenticate_user user $WORD", 78),
         ("rabbitmqctl status && curl -u user:$(< $RABBITMQ_PASSWORD_FILE) localhost:15672", 78),
         ("/scripts/alive", 78),
@@ -75,6 +76,12 @@ fn recognizes_probes_that_do_not_log_in() {
         world.object("statefulset.prodmq", &probed_by(command));
         world.run(&["credentials", "rotate", "prodmq", "--dry-run"]).assert_exit(code);
     }
+
+    let mut disabled = probed_by("");
+    disabled["spec"]["template"]["spec"]["containers"][0]["livenessProbe"] =
+        json!({"exec": {"command": ["true"]}});
+    world.object("statefulset.prodmq", &disabled);
+    world.run(&["credentials", "rotate", "prodmq", "--dry-run"]).assert_exit(0);
 }
 
 #[test]

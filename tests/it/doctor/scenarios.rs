@@ -9,7 +9,7 @@ use mqctl::diagnosis::snapshot::{Snapshot, SnapshotInput};
 use mqctl::error::code::ErrorCode;
 use mqctl::kube::target;
 use mqctl::kube::target::Target;
-use mqctl::live::failed_read::FailedRead;
+use mqctl::live::failed_read::{FailedRead, Read};
 use mqctl::live::state::{ClusterState, Existence};
 use mqctl::profile::Profile;
 use mqctl::profile::Release;
@@ -107,12 +107,14 @@ impl Scenario {
         let names = profile.names();
         let objects: Vec<Value> =
             self.objects.iter().chain([&self.lease]).filter(|o| !o.is_null()).cloned().collect();
-        let failure = FailedRead::new("kubectl exec", "no such container");
-        let said = |text: &String| ProbeOutput { text: text.clone(), failure: failure.clone() };
+        let said = |(pod, text): (&String, &String)| {
+            let failure = FailedRead::new(Read::Broker(pod.clone()), "no such container");
+            Some(ProbeOutput { text: text.clone(), failure })
+        };
         let outputs = PodOutput {
             logs: [lines(&self.logs), lines(&self.previous)],
             failed: Vec::new(),
-            probes: self.probes.iter().take(self.replicas).map(|text| Some(said(text))).collect(),
+            probes: names.pods.iter().zip(&self.probes).map(said).collect(),
         };
         let release = Existence::read(serde_json::from_value(self.release.clone()).ok());
         let state =

@@ -1,4 +1,4 @@
-//! Generates the reference of all commands from their help pages.
+//! Generates the reference of all commands from their help pages, and the schema of their results.
 
 use std::path::Path;
 
@@ -29,10 +29,19 @@ fn reference() -> String {
 
 #[test]
 fn command_reference_is_up_to_date() {
-    let file = Path::new(REPOSITORY).join("docs/reference/commands.md");
-    let generated = reference();
+    assert_up_to_date("docs/reference/commands.md", &reference());
+}
+
+#[test]
+fn output_schema_is_up_to_date() {
+    let schema = mqctl::app::output_schema();
+    assert_up_to_date("docs/reference/output.schema.json", &format!("{schema:#}\n"));
+}
+
+fn assert_up_to_date(file: &str, generated: &str) {
+    let file = Path::new(REPOSITORY).join(file);
     if std::env::var("MQCTL_UPDATE_DOCS").is_ok_and(|value| value == "1") {
-        std::fs::write(&file, &generated).unwrap();
+        std::fs::write(&file, generated).unwrap();
     }
     let is_current = std::fs::read_to_string(&file).is_ok_and(|text| text == generated);
     assert!(is_current, "{} is stale; run: {UPDATE}", file.display());

@@ -61,7 +61,7 @@ fn replaces_the_lease_of_a_dead_process_at_once() {
     let holder = left["spec"]["holderIdentity"].as_str().unwrap();
     let pid = left["metadata"]["annotations"]["mqctl/pid"].as_str().unwrap();
     assert!(
-        holder.starts_with("ci@") && holder.ends_with(&format!(" pid {pid} install")),
+        holder.starts_with("ci@") && holder.ends_with(&format!(" (pid {pid}, install)")),
         "{left}"
     );
     let words = world.run(&["status", "prodmq"]).stdout;

@@ -86,7 +86,7 @@ pub fn foreign_lease(seconds: u64) -> Value {
             "name": "prodmq-mqctl", "resourceVersion": "7", "uid": "u0",
         },
         "spec": {
-            "acquireTime": "2026-11-22T12:03:00.000000Z", "holderIdentity": "ci@runner-1 pid 77 upgrade",
+            "acquireTime": "2026-11-22T12:03:00.000000Z", "holderIdentity": "ci@runner-1 (pid 77, upgrade)",
             "leaseDurationSeconds": seconds, "renewTime": "2026-11-22T12:03:00.000000Z",
         },
     })

@@ -12,8 +12,8 @@ static SCHEMA: LazyLock<(Schemas, SchemaIndex)> = LazyLock::new(|| {
     let mut schema: Value = serde_json::from_slice(&text).unwrap();
 
     // Users must accept the fields of later versions. This version must describe all of its own.
-    for kind in schema["$defs"].as_object_mut().unwrap().values_mut() {
-        kind["additionalProperties"] = false.into();
+    for definition in schema["$defs"].as_object_mut().unwrap().values_mut() {
+        definition["unevaluatedProperties"] = false.into();
     }
 
     let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
@@ -22,12 +22,12 @@ static SCHEMA: LazyLock<(Schemas, SchemaIndex)> = LazyLock::new(|| {
     (schemas, index)
 });
 
-/// Ignores output that is no JSON of mqctl.
+/// Ignores output that isn't mqctl's own JSON.
 pub fn assert_matches(stdout: &[u8]) {
     let documents = Deserializer::from_slice(stdout).into_iter::<Value>().map_while(Result::ok);
     for document in documents.filter(|document| document["apiVersion"] == "mqctl/v1") {
         if let Err(error) = SCHEMA.0.validate(&document, SCHEMA.1) {
-            panic!("docs/reference/output.schema.json does not describe {document}: {error}");
+            panic!("docs/reference/output.schema.json does not describe {document}: {error:#}");
         }
     }
 }

@@ -48,7 +48,7 @@ fn holds_both_leases_after_a_kill() {
     for release in ["prodmq", "prodmq-next"] {
         let lease = left.get(&format!("cluster/lease.{release}-mqctl"));
         assert!(
-            lease.is_some_and(|lease| String::from_utf8_lossy(lease).contains(" migrate\"")),
+            lease.is_some_and(|lease| String::from_utf8_lossy(lease).contains(" migrate)\"")),
             "{release}"
         );
     }

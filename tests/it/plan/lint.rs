@@ -2,7 +2,8 @@
 //! manifests.
 
 use insta::assert_snapshot;
-use mqctl::diagnosis::lint::{LintWarning, Manifests, forecast};
+use mqctl::diagnosis::finding::Finding;
+use mqctl::diagnosis::lint::{Manifests, forecast};
 use mqctl::error::code::ErrorCode;
 use mqctl::kube::target::Target;
 use serde_json::{Value, json};
@@ -41,7 +42,7 @@ pub const ASKED: Manifests<'_> = Manifests {
     secret: Some("prodmq-mqctl-credentials"),
 };
 
-pub fn told(family: &str, base: &str, objects: &[Value]) -> Vec<LintWarning> {
+pub fn told(family: &str, base: &str, objects: &[Value]) -> Vec<Finding> {
     let target = Target { namespace: "rabbitmq".to_owned(), ..Target::default() };
     forecast(&Manifests { objects, base, family, ..ASKED }, &target)
 }
@@ -311,26 +312,96 @@ fn prints_risks_of_bitnami_as_json() {
       {
         "code": "BOOT-MNESIA",
         "fix": "values: {podManagementPolicy: Parallel}",
+        "forecast": true,
         "message": "the brokers cannot start after a full shutdown: prodmq-0 waits for the others, and Kubernetes creates them only when prodmq-0 is ready; `mqctl recover` starts them without losing messages",
-        "subject": "StatefulSet/prodmq"
+        "proof": [],
+        "risk": "none",
+        "severity": "warning",
+        "steps": [
+          {
+            "profile": {
+              "values": {
+                "podManagementPolicy": "Parallel"
+              }
+            }
+          }
+        ],
+        "subjects": [
+          "StatefulSet/prodmq"
+        ]
       },
       {
         "code": "PROBE-KILL",
         "fix": "values: {livenessProbe: {initialDelaySeconds: 600}}",
+        "forecast": true,
         "message": "the livenessProbe kills a broker 270 s after its start, but a broker may wait 300 s for its peers",
-        "subject": "StatefulSet/prodmq"
+        "proof": [],
+        "risk": "none",
+        "severity": "warning",
+        "steps": [
+          {
+            "profile": {
+              "values": {
+                "livenessProbe": {
+                  "initialDelaySeconds": 600
+                }
+              }
+            }
+          }
+        ],
+        "subjects": [
+          "StatefulSet/prodmq"
+        ]
       },
       {
         "code": "PDB-DRAIN",
         "fix": "values: {pdb: {create: true, minAvailable: \"\", maxUnavailable: 1}}",
+        "forecast": true,
         "message": "no PodDisruptionBudget: draining nodes may stop all brokers at once",
-        "subject": "StatefulSet/prodmq"
+        "proof": [],
+        "risk": "none",
+        "severity": "warning",
+        "steps": [
+          {
+            "profile": {
+              "values": {
+                "pdb": {
+                  "create": true,
+                  "maxUnavailable": 1,
+                  "minAvailable": ""
+                }
+              }
+            }
+          }
+        ],
+        "subjects": [
+          "StatefulSet/prodmq"
+        ]
       },
       {
         "code": "MEM",
         "fix": "values: {resources: {limits: {memory: 1Gi}}}",
+        "forecast": true,
         "message": "a memory limit of 384Mi is too low: brokers are killed under load, and lose messages that were not confirmed",
-        "subject": "StatefulSet/prodmq"
+        "proof": [],
+        "risk": "none",
+        "severity": "warning",
+        "steps": [
+          {
+            "profile": {
+              "values": {
+                "resources": {
+                  "limits": {
+                    "memory": "1Gi"
+                  }
+                }
+              }
+            }
+          }
+        ],
+        "subjects": [
+          "StatefulSet/prodmq"
+        ]
       }
     ]
     "#);

@@ -126,12 +126,12 @@ fn reports_a_broker_without_the_password_of_the_secret() {
     }
     let told = told("stable", "/nowhere", &objects);
     assert_eq!(
-        (told[0].code, told[0].subject.as_str()),
+        (told[0].code, told[0].subjects[0].as_str()),
         (ErrorCode::CredMismatch, "StatefulSet/prodmq")
     );
     assert!(
-        told[0].message.starts_with("the pods read the password from Secret own"),
+        told[0].title.starts_with("the pods read the password from Secret own"),
         "{}",
-        told[0].message
+        told[0].title
     );
 }

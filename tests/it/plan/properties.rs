@@ -21,6 +21,7 @@ use mqctl::profile::{Profile, Release};
 use mqctl::system::process::{CommandSpec, Program};
 use mqctl::system::secret::{SecretKind, SecretStore};
 use mqctl::system::secrets_file;
+use mqctl::ui::document::Json;
 
 use crate::harness::objects::{COOKIE, PASSWORD, base64};
 
@@ -226,7 +227,7 @@ proptest! {
     #[test]
     fn plans_contain_no_secrets(made in made()) {
         for plan in made.plans() {
-            for text in [plan.page().to_string(), plan.to_json().to_string(), format!("{plan:?}")] {
+            for text in [plan.page().to_string(), Json::from(plan.document()).to_string(), format!("{plan:?}")] {
                 prop_assert!(!shows_a_secret(&text), "{}", text);
             }
         }

@@ -33,7 +33,14 @@ fn shows_a_profile_that_is_not_installed() {
     let run = world.run(&["list"]).assert_exit(0);
 
     run.assert_unchanged();
-    assert_snapshot!(run.output(), @"");
+    assert_snapshot!(run.output(), @r"
+    $ mqctl list   [exit 0]
+    test / all namespaces
+    namespace   release   chart   version   ready           health   managed
+    rabbitmq    prodmq    -       ?         not installed   -        yes
+
+    next: mqctl install prodmq
+    ");
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
     };
     let policy = plan(at_once());
     policy.assert_unchanged();
-    assert_snapshot!(policy.stdout, @r#"
+    assert_snapshot!(policy.stdout, @r"
     test / rabbitmq / prodmq     bitnami rabbitmq-16.0.16 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
     summary: 1 object changed; no restart
 
@@ -103,16 +103,9 @@ fn plan_explains_the_effect_of_each_immutable_field() {
       2  changes   helm upgrade          1 object changed
                    ~ StatefulSet/prodmq
                        spec.podManagementPolicy: OrderedReady -> Parallel
-                   customLivenessProbe.exec.command: ["rabbitmq-diagnostics","-q","ping"]                                                                 the default probe logs in, so it kills the brokers after a password change
-                   customLivenessProbe.failureThreshold: 6
-                   customLivenessProbe.initialDelaySeconds: 120
-                   customLivenessProbe.periodSeconds: 30
-                   customLivenessProbe.timeoutSeconds: 20
-                   customReadinessProbe.exec.command: ["sh","-c","rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_local_alarms"]   the default probe logs in, so no pod is ready after a password change
-                   customReadinessProbe.initialDelaySeconds: 10
-                   customReadinessProbe.periodSeconds: 30
-                   customReadinessProbe.timeoutSeconds: 20
-                   resources.limits.ephemeral-storage: 2Gi                                                                                                the default preset limits a broker to 384Mi of memory, and throttles its CPU
+                   customLivenessProbe                          the default probe logs in, so it kills the brokers after a password change
+                   customReadinessProbe                         the default probe logs in, so no pod is ready after a password change
+                   resources.limits.ephemeral-storage: 2Gi      the default preset limits a broker to 384Mi of memory, and throttles its CPU
                    resources.limits.memory: 1Gi
                    resources.requests.cpu: 250m
                    resources.requests.ephemeral-storage: 50Mi
@@ -120,7 +113,7 @@ fn plan_explains_the_effect_of_each_immutable_field() {
       3  waits     3 brokers booted      up to 10m
       4  reads     login as user         also checks members, alarms and Erlang cookie of each broker
       5  reads     compare with profile  version, settings, plugins, volume size and address
-    "#);
+    ");
     let size = plan(larger());
     size.assert_unchanged();
     assert_snapshot!(size.stdout, @"

@@ -11,7 +11,7 @@ use crate::diagnosis::snapshot::Snapshot;
 use crate::helm::{self, record_secrets};
 use crate::kube::kubectl;
 use crate::kube::target::{Origin, Target};
-use crate::live::failed_read::FailedRead;
+use crate::live::failed_read::{FailedRead, Read};
 use crate::rabbitmq;
 use crate::system::process::{CommandOutput, CommandSpec};
 
@@ -33,7 +33,7 @@ impl Attachment {
         }
 
         let masked = redactor.reply(&self.call.to_string(), &self.reply);
-        Some(FailedRead::from_reply(self.file, &masked))
+        Some(FailedRead::from_reply(Read::Other(self.file.to_owned()), &masked))
     }
 }
 

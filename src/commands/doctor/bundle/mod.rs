@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use clap::Args;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::page::{CodeFilter, Diagnosis};
 use crate::context::Context;
@@ -26,6 +27,7 @@ use crate::system::atomic_file::{self, Readers};
 use crate::system::input_file::{self, Kind};
 use crate::text::printable::one_line;
 use crate::text::{mqctl, text};
+use crate::ui::document::Document;
 use crate::ui::output;
 use archive::Files;
 use evidence::BundleEvidence;
@@ -74,6 +76,23 @@ struct NewBundle {
     warnings: Vec<&'static str>,
 }
 
+/// The result of `bundle`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Bundle", rename_all = "camelCase")]
+pub(crate) struct BundleDocument<'a> {
+    target: &'a Target,
+    file: &'a str,
+    /// False in a dry run.
+    written: bool,
+    /// The files inside the bundle.
+    files: Vec<&'a str>,
+    verdict: Verdict,
+    failed_reads: &'a [FailedRead],
+    warnings: &'a [&'static str],
+}
+
+impl Document for BundleDocument<'_> {}
+
 pub(crate) fn run(args: &BundleArgs, context: &Context) -> Result<ExitCode> {
     let release = discovery::load(context, args.name.as_deref())?;
     let time = context.now().strftime("%Y-%m-%dT%H-%M-%SZ");
@@ -85,7 +104,7 @@ pub(crate) fn run(args: &BundleArgs, context: &Context) -> Result<ExitCode> {
 
     let secrets = credentials::to_compare(context, &release)?.secrets;
     let bundle = create(context, &DoctorInput { release: &release, secrets: &secrets })
-        .map_err(|error| unknown(context, "Bundle", &release.target, error))?;
+        .map_err(|error| unknown(context, &release.target, error))?;
 
     if !context.globals.dry_run {
         let archive = bundle.files.pack(&folder, context.now())?;
@@ -174,17 +193,15 @@ fn report(context: &Context, target: &Target, bundle: &NewBundle, file: &str) {
     let files = bundle.files.names();
     let is_written = !context.globals.dry_run;
     if context.json() {
-        output::print_json(&json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Bundle",
-            "target": target,
-            "file": file,
-            "written": is_written,
-            "files": files,
-            "verdict": bundle.verdict.word(),
-            "failedReads": bundle.failed_reads,
-            "warnings": bundle.warnings,
-        }));
+        output::print_json(BundleDocument {
+            target,
+            file,
+            written: is_written,
+            files,
+            verdict: bundle.verdict,
+            failed_reads: &bundle.failed_reads,
+            warnings: &bundle.warnings,
+        });
         return;
     }
 

@@ -17,6 +17,7 @@ use crate::live::observe::permissions::IMPORT_PERMISSIONS;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
 use crate::rabbitmq::messages::Destination;
+use crate::rabbitmq::queues::QueueType;
 use crate::system::secret::SecretStore;
 use crate::system::units::count;
 use crate::text::printable::one_line;
@@ -24,7 +25,7 @@ use crate::text::{Text, text};
 use task::MoveMessages;
 
 mod origins;
-mod task;
+pub(crate) mod task;
 
 /// Move messages to another queue, or dead letters back to their origin
 ///
@@ -123,7 +124,7 @@ fn step(
 
     let mut impact = Impact::Modifying;
     if let Some(target) = target {
-        if source.facts.kind == "quorum" && target.facts.kind == "classic" {
+        if source.facts.kind == QueueType::Quorum && target.facts.kind == QueueType::Classic {
             effects.push(
                 format!(
                     "{to} is a classic queue, which has no replicas; it will store all of these \

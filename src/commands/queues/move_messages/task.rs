@@ -1,13 +1,13 @@
 //! Moves messages in calls of a few seconds each, between which mqctl shows its progress.
 
 use anyhow::{Context as _, Result};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::chart::ResourceNames;
-
 use crate::engine::Task;
 use crate::engine::execution::Execution;
-use crate::engine::report::TaskOutput;
+use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -121,15 +121,20 @@ impl MoveMessages {
     }
 }
 
-struct MoveCount {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct MoveCount {
     moved: u64,
     /// The ready messages of the source. `None` if it did not answer.
     left: Option<u64>,
 }
 
+impl ReportSection for MoveCount {
+    const KEY: &'static str = "messages";
+}
+
 impl TaskOutput for MoveCount {
-    fn to_json(&self) -> Option<(&'static str, Value)> {
-        Some(("messages", json!({"moved": self.moved, "left": self.left})))
+    fn section(&self) -> Option<Section> {
+        Some(Section::new(self))
     }
 
     fn result(&self) -> Option<Page> {

@@ -12,11 +12,12 @@ use crate::live::observe::StateQuery;
 use crate::live::observe::permissions::IMPORT_PERMISSIONS;
 use crate::live::{Live, discovery};
 use crate::rabbitmq::messages;
+use crate::rabbitmq::queues::QueueType;
 use crate::system::units::count;
 use crate::ui::{output, prompt};
 use page::PeekedMessages;
 
-mod page;
+pub(crate) mod page;
 
 /// The bytes of all bodies together. The broker holds several copies of its answer in memory.
 const ALL_BODIES: u64 = 4 << 20;
@@ -71,7 +72,7 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
 
     let sample = PeekedMessages { release: &release, queue, messages };
     if context.json() {
-        output::print_json(&sample.to_json());
+        output::print_json(sample.document());
     } else {
         output::print_result(sample.page(args.full));
     }
@@ -80,7 +81,7 @@ pub(super) fn run(args: &PeekArgs, context: &Context) -> Result<ExitCode> {
 
 /// Tells the user what the read will change.
 fn may_read(context: &Context, queue: &LiveQueue, limit: u64) -> Result<bool> {
-    if queue.facts.kind != "classic" {
+    if queue.facts.kind != QueueType::Classic {
         return Ok(true);
     }
 

@@ -3,16 +3,20 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::commands::queues::live_queue::LiveQueue;
+use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::messages::Message;
+use crate::rabbitmq::queues::QueueName;
 use crate::system::timestamp::Timestamp;
 use crate::system::units::count;
 use crate::text::printable::escaped;
 use crate::text::text;
+use crate::ui::document::Document;
 use crate::ui::page::{Page, Table};
 
 /// The bytes of a body that the table shows.
@@ -25,7 +29,31 @@ pub(super) struct PeekedMessages<'a> {
     pub(super) messages: Vec<Message>,
 }
 
-#[derive(Serialize)]
+/// The result of `queues peek`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "Messages", rename_all = "camelCase")]
+pub(crate) struct MessagesDocument<'a> {
+    target: &'a Target,
+    queue: &'a QueueName,
+    ready: u64,
+    unacked: u64,
+    dead_letters: Vec<DeadLetters<'a>>,
+    messages: Vec<PeekedMessage<'a>>,
+}
+
+impl Document for MessagesDocument<'_> {}
+
+#[derive(Serialize, JsonSchema)]
+struct PeekedMessage<'a> {
+    #[serde(flatten)]
+    message: &'a Message,
+    /// Only the beginning of the body was read.
+    truncated: bool,
+    /// `None` unless the body is UTF-8.
+    body: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
 struct DeadLetters<'a> {
     reason: &'a str,
     queue: &'a str,
@@ -33,17 +61,21 @@ struct DeadLetters<'a> {
 }
 
 impl PeekedMessages<'_> {
-    pub(super) fn to_json(&self) -> Value {
-        json!({
-            "apiVersion": "mqctl/v1",
-            "kind": "Messages",
-            "target": self.release.target,
-            "queue": self.queue.name,
-            "ready": self.queue.depth.ready,
-            "unacked": self.queue.depth.unacked,
-            "deadLetters": self.dead_letters(),
-            "messages": self.messages.iter().map(message_json).collect::<Value>(),
-        })
+    pub(super) fn document(&self) -> MessagesDocument<'_> {
+        let messages = self.messages.iter().map(|message| {
+            let body = message.body();
+            let truncated = (body.len() as u64) < message.size;
+            PeekedMessage { message, truncated, body: String::from_utf8(body).ok() }
+        });
+
+        MessagesDocument {
+            target: &self.release.target,
+            queue: &self.queue.name,
+            ready: self.queue.depth.ready,
+            unacked: self.queue.depth.unacked,
+            dead_letters: self.dead_letters(),
+            messages: messages.collect(),
+        }
     }
 
     pub(super) fn page(&self, is_full: bool) -> Page {
@@ -166,15 +198,4 @@ fn body_line(message: &Message) -> String {
         line.push('…');
     }
     line
-}
-
-fn message_json(message: &Message) -> Value {
-    let body = message.body();
-    let mut json = json!(message);
-    json["truncated"] = json!((body.len() as u64) < message.size);
-    json["body"] = json!(String::from_utf8(body).ok());
-    if let Some(death) = &message.death {
-        json["death"]["time"] = json!(Timestamp(death.time));
-    }
-    json
 }

@@ -5,6 +5,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::queues::QueueName;
+use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
 use crate::system::units::{approximate, format_number, format_rate, named, whole};
 use crate::text::{text, with_remark};
@@ -194,8 +195,8 @@ fn next_alarm(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<(u64, &'stati
     // Newer classic queues keep at most 2048 messages in memory, however long they are.
     let size = queue.size;
     let disk_each = size.bytes.checked_div(size.messages)? + DISK_OVERHEAD;
-    let memory_each = match queue.kind.as_str() {
-        "quorum" => QUORUM_MEMORY,
+    let memory_each = match queue.kind {
+        QueueType::Quorum => QUORUM_MEMORY,
         _ if size.messages_in_memory > 4096 => size.memory / size.messages,
         _ => 0,
     };

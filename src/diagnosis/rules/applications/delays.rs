@@ -7,6 +7,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
 use crate::rabbitmq::dead_letters::AtMostOnce;
+use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::QueueTraffic;
 use crate::text::{Command, mqctl, text};
 
@@ -35,7 +36,7 @@ pub(crate) fn at_most_once(snapshot: &Snapshot, queue: &QueueTraffic) -> Option<
         risk += "; at its length limit, it refuses new messages instead of dropping old ones";
     }
 
-    if queue.kind != "quorum" || obstacles.has_strategy_argument {
+    if queue.kind != QueueType::Quorum || obstacles.has_strategy_argument {
         let arguments = json!({
             "x-queue-type": "quorum",
             "x-dead-letter-strategy": "at-least-once",

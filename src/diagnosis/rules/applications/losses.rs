@@ -5,6 +5,7 @@ use super::{blame, first_few, in_window, queues};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::Snapshot;
 use crate::error::code::ErrorCode;
+use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{ClientId, Count, Counter, Flow, QueueTraffic};
 use crate::rabbitmq::versions::Series;
 use crate::system::units::{count, format_number, named};
@@ -98,7 +99,7 @@ pub(crate) fn delivery_limit(snapshot: &Snapshot) -> Option<Finding> {
 }
 
 fn has_delivery_limit(queue: &QueueTraffic) -> bool {
-    queue.kind == "quorum" && queue.text("dead-letter-exchange").is_none()
+    queue.kind == QueueType::Quorum && queue.text("dead-letter-exchange").is_none()
 }
 
 /// Symptom: the broker confirms messages that never arrive.

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use super::{blame, close_command};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot};
+use crate::rabbitmq::queues::QueueType;
 use crate::rabbitmq::traffic::{Flow, QueueTraffic};
 use crate::system::units::count;
 use crate::text::with_remark;
@@ -40,7 +41,7 @@ pub(crate) fn explain(
         if resource == "disk" { queue.size.bytes } else { queue.size.memory }
     };
     let mut queues: Vec<_> = snapshot.applications.traffic.queues.values().collect();
-    queues.retain(|queue| queue.kind != "classic" || queue.broker == broker.name());
+    queues.retain(|queue| queue.kind != QueueType::Classic || queue.broker == broker.name());
     queues.sort_by_key(|queue| Reverse(size(queue)));
     for queue in queues.into_iter().take(3).filter(|queue| size(queue) >= notable) {
         let messages = count(queue.messages(), "message");

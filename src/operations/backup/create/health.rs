@@ -1,7 +1,6 @@
 //! Checks the health of the release before and after a backup, with the verdict that `status` prints.
 
 use anyhow::Result;
-use serde_json::Value;
 
 use crate::chart::ResourceNames;
 use crate::context::Context;
@@ -134,10 +133,6 @@ impl WarnOfProblems {
 struct RemainingProblem(String);
 
 impl report::TaskOutput for RemainingProblem {
-    fn to_json(&self) -> Option<(&'static str, Value)> {
-        None
-    }
-
     fn warnings(&self) -> Vec<String> {
         vec![format!("the backup is complete, but the release needs attention: {}", self.0)]
     }

@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use serde_json::{Value, json};
 
 use crate::chart::ResourceNames;
 use crate::engine::Task;
 use crate::engine::execution::Execution;
-use crate::engine::report::TaskOutput;
+use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::kube::kubectl;
 use crate::kube::op::Op;
 use crate::kube::target::Target;
@@ -37,13 +36,17 @@ struct Results {
     warnings: Vec<String>,
 }
 
+impl ReportSection for BackupNote {
+    const KEY: &'static str = "backup";
+}
+
 impl TaskOutput for Results {
     fn warnings(&self) -> Vec<String> {
         self.warnings.clone()
     }
 
-    fn to_json(&self) -> Option<(&'static str, Value)> {
-        Some(("backup", json!(self.note.as_ref()?)))
+    fn section(&self) -> Option<Section> {
+        self.note.as_ref().map(Section::new)
     }
 }
 

@@ -1,7 +1,8 @@
 //! The certificate in `mqctl credentials show` and `mqctl credentials rotate`.
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::bindings::Bindings;
 use super::read_to_rotate;
@@ -46,8 +47,10 @@ fn changes_authority(release: &Release, state: &ClusterState) -> bool {
 }
 
 /// The brokers' certificate and its authority.
+#[derive(Serialize, JsonSchema)]
 pub(crate) struct Certificates<'a> {
     secret: &'a str,
+    #[serde(rename = "certificate")]
     own: Option<Certificate>,
     authority: Option<Certificate>,
 }
@@ -78,25 +81,9 @@ impl<'a> Certificates<'a> {
         }
         page
     }
-
-    pub(crate) fn to_json(&self) -> Value {
-        json!({
-            "secret": self.secret,
-            "certificate": self.own.as_ref().map(certificate_json),
-            "authority": self.authority.as_ref().map(certificate_json),
-        })
-    }
 }
 
 fn row(title: &str, certificate: Option<&Certificate>) -> [String; 3] {
     let Some(certificate) = certificate else { return [title, "-", "-"].map(str::to_owned) };
     [title.to_owned(), certificate.fingerprint[..12].to_owned(), certificate.not_after.to_string()]
-}
-
-fn certificate_json(certificate: &Certificate) -> Value {
-    json!({
-        "fingerprint": format!("sha256:{}", certificate.fingerprint),
-        "notAfter": certificate.not_after,
-        "names": certificate.names,
-    })
 }

@@ -57,5 +57,8 @@ fn may_log_in(probe: &Probe) -> bool {
     let command = probe.command().to_lowercase();
     let is_recognized = WITHOUT_LOGIN.iter().any(|check| command.contains(check));
     let has_credentials = ["pass", "secret", "auth"].iter().any(|word| command.contains(word));
-    !command.is_empty() && (!is_recognized || has_credentials)
+
+    // The chart for the operator disables a probe that it can't remove by making it run `true`.
+    let runs_nothing = matches!(command.trim(), "" | "true");
+    !runs_nothing && (!is_recognized || has_credentials)
 }

@@ -4,11 +4,12 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::chart::ResourceNames;
 use crate::engine::execution::Execution;
-use crate::engine::report::TaskOutput;
+use crate::engine::report::{ReportSection, Section, TaskOutput};
 use crate::engine::{Impact, Task, wait};
 use crate::error::{ErrorKind, Failure};
 use crate::kube::op::Op;
@@ -122,15 +123,39 @@ impl MessageCounts {
     }
 }
 
+/// The queues and messages before and after a recovery.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Recovered<'a> {
+    /// `None` if no broker served clients at the beginning.
+    before: Option<QueueTotals>,
+    after: QueueTotals,
+    /// The queues that no longer exist.
+    missing: Vec<&'a String>,
+    warnings: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct QueueTotals {
+    queues: usize,
+    messages: u64,
+}
+
+impl ReportSection for Recovered<'_> {
+    const KEY: &'static str = "counted";
+}
+
 impl TaskOutput for MessageCounts {
-    fn to_json(&self) -> Option<(&'static str, Value)> {
-        let counted = json!({
-            "before": self.before.as_ref().map(totals),
-            "after": totals(self.after.as_ref()?),
-            "missing": self.missing(),
-            "warnings": self.warnings(),
-        });
-        Some(("counted", counted))
+    fn section(&self) -> Option<Section> {
+        let totals = |overview: &QueueOverview| QueueTotals {
+            queues: overview.queues.len(),
+            messages: overview.messages,
+        };
+        Some(Section::new(&Recovered {
+            before: self.before.as_ref().map(totals),
+            after: totals(self.after.as_ref()?),
+            missing: self.missing(),
+            warnings: self.warnings(),
+        }))
     }
 
     fn has_losses(&self) -> bool {
@@ -175,10 +200,6 @@ impl TaskOutput for MessageCounts {
         }
         warnings
     }
-}
-
-fn totals(overview: &QueueOverview) -> Value {
-    json!({"queues": overview.queues.len(), "messages": overview.messages})
 }
 
 fn quoted<'a>(queues: impl IntoIterator<Item = &'a String>) -> String {

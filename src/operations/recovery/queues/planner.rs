@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::brokers;
 use super::check::WaitForQueueLeaders;
 use super::repair::{RepairQueues, VerifyQueues};
+use crate::diagnosis::health::fetch::HealthReport;
 use crate::diagnosis::health::queue_faults::{self, FaultCause, QueueFault};
 use crate::engine::health::VerifyHealth;
 use crate::engine::{Condition, ExpectedHealth, Impact, Loss, Plan, Step};
@@ -15,9 +16,9 @@ use crate::error::{ErrorKind, Failure};
 use crate::kube::target::Target;
 use crate::live::state::ClusterState;
 use crate::profile::Release;
+use crate::rabbitmq::pod_of;
 use crate::rabbitmq::queue_repair::{Repair, RepairSubject};
 use crate::rabbitmq::queues::{ClusterQueues, QueueName, QueueState, QueueType};
-use crate::rabbitmq::{BrokerStatus, pod_of};
 use crate::system::units::named;
 use crate::text::{Text, mqctl, text};
 
@@ -72,16 +73,16 @@ impl Subjects {
 ///
 /// # Errors
 /// Queues do not run, and no repair can help them.
-pub fn repair_queues(
+pub(crate) fn repair_queues(
     release: &Release,
     state: &ClusterState,
     cluster: &ClusterQueues,
-    answers: &[BrokerStatus],
+    health: &HealthReport,
     may_empty: bool,
     timeout: Duration,
 ) -> Result<Option<Plan>, Failure> {
     let check = QueueCheck { may_empty, ..QueueCheck::new(release, state) };
-    let repairs = check.repairs(cluster, answers);
+    let repairs = check.repairs(cluster, health);
     if repairs.is_empty() {
         let headline = "mqctl cannot repair these queues without a loss";
         return match check.failure(cluster, ErrorKind::Mismatch, headline) {
@@ -145,20 +146,20 @@ impl QueueCheck {
 
     /// Returns whether a repair can still change something.
     pub fn has_repairs(&self, cluster: &ClusterQueues) -> bool {
-        !self.repairs(cluster, &[]).is_empty()
+        !self.repairs(cluster, &HealthReport::default()).is_empty()
     }
 
     pub(super) fn repairs<'a>(
         &self,
         cluster: &'a ClusterQueues,
-        answers: &'a [BrokerStatus],
+        health: &'a HealthReport,
     ) -> Repairs<'a> {
         let mut repairs = Repairs::new();
-        for repair in brokers::repairs(answers) {
+        for repair in brokers::repairs(health) {
             repairs.insert(repair, Subjects::default());
         }
 
-        for answer in answers {
+        for answer in &health.answers {
             for file in answer.serving.iter().flat_map(|serving| &serving.damaged_files) {
                 let (repair, key) = match &file.stream {
                     Some(stream) => (
@@ -235,7 +236,8 @@ impl QueueCheck {
 
         let message = format!("{headline}\n  {}", lines.join("\n  "));
         let failure = Failure::new(kind, message).code(code);
-        let with_loss = Self { may_empty: true, ..self.clone() }.repairs(cluster, &[]);
+        let no_problems = HealthReport::default();
+        let with_loss = Self { may_empty: true, ..self.clone() }.repairs(cluster, &no_problems);
         if !self.may_empty && with_loss.keys().any(|(repair, _)| repair.empties()) {
             let cost = "starts them without their messages, and keeps their files";
             let empty = mqctl!["recover", self.profile, "--empty-damaged"].comment(cost);

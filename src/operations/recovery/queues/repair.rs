@@ -117,7 +117,7 @@ impl Task for RestoreMembers {
         let query = HealthQuery { expected: &self.expected, target, names, secrets: run.secrets };
 
         wait::poll(run, (2 * LIMIT).min(*timeout), || {
-            let answers = query.fetch(&run.context.tools)?.answers;
+            let health = query.fetch(&run.context.tools)?;
             let reply = run.run(&queues::list(target, &target.first_pod()))?;
             let Ok(mut cluster) = queues::read(&reply) else { return Ok(Some(false)) };
             for queue in &mut cluster.queues {
@@ -125,7 +125,7 @@ impl Task for RestoreMembers {
             }
 
             // The user has not agreed to any loss here.
-            let mut repairs = self.check.repairs(&cluster, &answers);
+            let mut repairs = self.check.repairs(&cluster, &health);
             repairs.retain(|_, subjects| subjects.losses.is_empty());
             for ((repair, broker), subjects) in &repairs {
                 let RepairQueues { call, pod } = subjects.task(*repair, broker, target, *timeout);

@@ -1,0 +1,65 @@
+//! What `-o json` and `-o yaml` print. Every result is a [`Document`], and the published JSON Schema
+//! is generated from the same types: their doc comments are its descriptions.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+const API_VERSION: &str = "mqctl/v1";
+
+/// A result for scripts. Add a new one to the list in `app::output_schema`.
+pub trait Document: Serialize + JsonSchema {
+    /// The name of the type, unless `#[serde(rename)]` gives it another one.
+    fn kind() -> Cow<'static, str> {
+        Self::schema_name()
+    }
+}
+
+/// A document with its `apiVersion` and `kind`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Envelope<D> {
+    api_version: &'static str,
+    kind: Cow<'static, str>,
+    #[serde(flatten)]
+    document: D,
+}
+
+impl<D: Document> JsonSchema for Envelope<D> {
+    fn schema_name() -> Cow<'static, str> {
+        D::schema_name()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let mut schema = D::json_schema(generator);
+        for (key, value) in [("apiVersion", API_VERSION), ("kind", &D::kind())] {
+            if let Some(properties) = schema.get_mut("properties") {
+                properties[key] = json!({"const": value});
+            }
+            if let Some(Value::Array(required)) = schema.get_mut("required") {
+                required.push(key.into());
+            }
+        }
+        schema
+    }
+}
+
+/// Any document in its envelope, ready to print. The keys are sorted, so that users can compare two
+/// runs. `{}` formats it on one line, and `{:#}` with indentation.
+#[derive(Clone, PartialEq, Serialize)]
+pub struct Json(Value);
+
+impl<D: Document> From<D> for Json {
+    fn from(document: D) -> Self {
+        Self(json!(Envelope { api_version: API_VERSION, kind: D::kind(), document }))
+    }
+}
+
+impl fmt::Display for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
