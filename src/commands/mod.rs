@@ -1,5 +1,5 @@
-//! One folder for each feature, with its arguments, its reads, its pure planner, its tasks and its
-//! page.
+//! One module for each command, with its arguments, its `run` function and its page. No command
+//! imports another: they share flags through `options`, and work through `operations`.
 
 pub(crate) mod abandon;
 pub mod backup;

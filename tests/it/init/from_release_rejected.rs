@@ -302,7 +302,7 @@ fn refuses_an_unknown_chart() {
     let world = bare(&family);
     answers(&world, &family, &history(&[("deployed", "mq-1.2.0")]));
     let init =
-        ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/custom-like", "--yes"];
+        ["init", "shop", "--from-release", "prodmq", "--chart", "./charts/unknown-like", "--yes"];
     assert_snapshot!(refused(&world, &init, 78), @"
     error: `prodmq` uses chart `mq-1.2.0`, whose values mqctl does not know; nothing was changed
     hint: mqctl status prodmq   # needs no profile, and neither do doctor, recover and backup

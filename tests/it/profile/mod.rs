@@ -1,4 +1,4 @@
-//! `mqctl profile` checks, lists and describes profiles without a cluster.
+//! Profiles, and how mqctl checks them without a cluster.
 
 mod extends;
 mod placeholders;
