@@ -384,9 +384,23 @@ impl<'a> Checker<'a> {
                 );
                 self.faults.push(Fault { path, text, is_error: self.lists_plugins });
             }
+            Support::Added(since) => {
+                let text = format!("{subject}: `{word}` needs RabbitMQ {since} or later");
+                self.refused(path, text);
+            }
             Support::Removed(since) => {
                 let text = format!("{subject}: RabbitMQ {since} removed `{word}`; delete it");
                 self.refused(path, text);
+            }
+            Support::Unfamiliar => {
+                // Plugins are named after their type: `rabbitmq_lvc_exchange` provides `x-lvc`.
+                let stem = word.trim_start_matches("x-").replace('-', "_");
+                if !self.plugins.iter().any(|enabled| enabled.contains(&stem)) {
+                    let text = format!(
+                        "{subject}: the import fails unless a plugin provides the type `{word}`"
+                    );
+                    self.warn(path, text);
+                }
             }
         }
     }

@@ -14,11 +14,17 @@ pub(super) enum Support {
     /// RabbitMQ accepts it if a plugin is enabled whose name contains `stem`. `plugin` is the one
     /// that mqctl suggests.
     Plugin { stem: &'static str, plugin: &'static str },
+    /// RabbitMQ refuses it before this series.
+    Added(Series),
     /// RabbitMQ refuses it since this series.
     Removed(Series),
+    /// It is a typo, or belongs to a plugin that mqctl doesn't know.
+    Unfamiliar,
 }
 
+const V3_11: Series = Series(3, 11);
 const V4_0: Series = Series(4, 0);
+const V4_1: Series = Series(4, 1);
 const V4_3: Series = Series(4, 3);
 
 /// The policy keys of mirrored queues, which RabbitMQ 4.0 removed.
@@ -41,6 +47,11 @@ pub(super) fn policy_key(key: &str, series: Series) -> Support {
             FEDERATION
         }
         "shards-per-node" | "routing-key" => SHARDING,
+        "consumer-timeout" | "stream-filter-size-bytes" | "target-group-size" if series < V3_11 => {
+            Support::Added(V3_11)
+        }
+        "consumer-disconnected-timeout" if series < V4_1 => Support::Added(V4_1),
+        _ if key.starts_with("delayed-retry-") && series < V4_1 => Support::Added(V4_1),
         _ if MIRRORING.contains(&key) && series >= V4_0 => Support::Removed(V4_0),
         _ => Support::Yes,
     }
@@ -66,7 +77,9 @@ pub(super) fn exchange_type(name: &str, series: Series) -> Support {
         "x-random" => plugin("random_exchange", "rabbitmq_random_exchange"),
         "x-recent-history" => plugin("recent_history", "rabbitmq_recent_history_exchange"),
         "x-federation-upstream" => FEDERATION,
-        _ => Support::Yes,
+        "x-local-random" if series < V4_0 => Support::Added(V4_0),
+        "direct" | "fanout" | "topic" | "headers" | "x-local-random" => Support::Yes,
+        _ => Support::Unfamiliar,
     }
 }
 

@@ -206,6 +206,7 @@ impl Resources {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Lifecycle {
+    pub post_start: Option<Probe>,
     pub pre_stop: Option<Probe>,
 }
 

@@ -76,7 +76,7 @@ impl Profile {
     /// lack the key.
     pub(crate) fn builtin_default(&self, key: &str) -> Option<Value> {
         match (&self.chart, &self.exported) {
-            (ChartRef::External(_), _) => None,
+            (ChartRef::External(_) | ChartRef::Unknown, _) => None,
             (_, Some(copy)) => copy.contents.defaults.get(key).cloned(),
             (_, None) => builtin_contents().defaults.get(key).cloned(),
         }

@@ -117,3 +117,45 @@ fn changes_the_password_during_a_downtime() {
     assert!(!read(SECRETS_FILE).contains(PASSWORD));
     world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
 }
+
+#[test]
+fn each_rotation_during_a_downtime_makes_another_password() {
+    let world = running("stable", "6.18.2", "");
+    world.run(&["delete", "prodmq", "--yes"]).assert_exit(0);
+    let rotate = || {
+        world.run(&ROTATE).assert_exit(0);
+        std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap()
+    };
+
+    assert_ne!(rotate(), rotate());
+
+    let install = world.run(&["install", "prodmq", "--yes"]).assert_exit(0);
+    assert!(install.stderr.contains("have the new password"), "{install}");
+    world.run(&["credentials", "show", "prodmq"]).assert_exit(0);
+}
+
+#[test]
+fn says_to_put_the_old_password_back_before_the_upgrade() {
+    let world = running("bitnami", "16.0.16", "");
+    let file = std::fs::read_to_string(world.path(SECRETS_FILE)).unwrap();
+    world.write(SECRETS_FILE, &file.replace(PASSWORD, "AnotherPasswordOf32LettersOrSo00"));
+
+    let run = world.run(&ROTATE).assert_exit(78);
+
+    assert!(run.stderr.contains("hint: put the old password back"), "{run}");
+}
+
+#[test]
+fn refuses_a_new_password_that_the_next_start_would_undo() {
+    let world = running("groundhog2k", "2.3.6", "");
+    let mut set = probed_by("rabbitmq-diagnostics -q ping");
+    let hook = probe("rabbitmqctl change_password user $OLD");
+    set["spec"]["template"]["spec"] =
+        json!({"containers": [{"name": "rabbitmq", "lifecycle": {"postStart": hook}}]});
+    world.object("statefulset.prodmq", &set);
+
+    let run = world.run(&ROTATE).assert_exit(78);
+
+    run.assert_unchanged();
+    assert!(run.stderr.contains("would restore the old one"), "{run}");
+}

@@ -91,6 +91,7 @@ fn reports_what_the_version_refuses_and_accepts_unknown_types() {
     });
     assert_snapshot!(checked(&definitions, "", 65), @r#"
     $ mqctl check --offline prodmq   [exit 65]
+    warning: `profiles/d.json:6`: `exchanges[0].type`: exchange `e`: the import fails unless a plugin provides the type `x-lvc`
     warning: `profiles/d.json:41`: `queues[1]`: `b` is neither durable nor exclusive, which new versions of RabbitMQ refuse: mqctl leaves it out
     error: profiles/d.json has 2 mistakes
      13:21  `policies[0].definition`   policy `two-copies`: RabbitMQ 4.0 removed mirrored queues and refuses `ha-mode`, `ha-params`; delete these keys, and use quorum queues: `"arguments": {"x-queue-type": "quorum"}`

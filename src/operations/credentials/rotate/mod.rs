@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
+use crate::kube::objects::container::Probe;
 use crate::live::credentials::{self, CredentialOrigin, ResolvedCredentials, outdated};
 use crate::live::observe::permissions::{INSTALL_PERMISSIONS, RESTART_PERMISSIONS};
 use crate::live::observe::require_permissions_for;
@@ -45,6 +46,14 @@ pub(crate) fn prepare(
     let release = state.release().clone();
     if kind == SecretKind::ErlangCookie {
         require_no_pending_password(profile, &state)?;
+    } else {
+        require_password_from_secret(&release, &state)?;
+    }
+
+    let is_uninstalled = state.release.is_missing() && state.stateful_set.is_none();
+    let is_offline = is_uninstalled && state.secret.is_some() && kind == SecretKind::Password;
+    if is_offline && let Some(cluster) = &mut state.secret {
+        rotation::drop_finished_password(&local, cluster);
     }
 
     // Choose the new secret. A resumed rotation takes none from the profile, which may still have
@@ -53,8 +62,6 @@ pub(crate) fn prepare(
     if !is_resumed {
         outdated::require_current(profile, &local.secrets, &state)?;
     }
-    let is_uninstalled = state.release.is_missing() && state.stateful_set.is_none();
-    let is_offline = is_uninstalled && state.secret.is_some() && kind == SecretKind::Password;
     let cluster = state.secret.take().unwrap_or_default();
     let mut source = rotation::prepare(&mut local, cluster, kind, state.ready().next().is_some())?;
     require_accepted_by_chart(profile, &local)?;
@@ -114,6 +121,30 @@ fn require_cookie_from_secret(profile: &Profile) -> Result<()> {
     let hint =
         mqctl!["credentials", "rotate", profile.name].comment("changes the password instead");
     Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into())
+}
+
+/// Refuses a new password if the pods set one from elsewhere at each start. That happens between
+/// taking over a release and its first upgrade.
+fn require_password_from_secret(release: &Release, state: &ClusterState) -> Result<(), Failure> {
+    let secret = &release.names.secret;
+    let Some(pod) = state.pod_spec().filter(|pod| !pod.uses_secret(secret)) else { return Ok(()) };
+
+    let sets_password = pod.all_containers().any(|container| {
+        let hook = container.lifecycle.post_start.as_ref().map(Probe::command);
+        let commands = container.command() + &hook.unwrap_or_default();
+        commands.contains("change_password") || commands.contains("add_user")
+    });
+    if !sets_password {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the pods of `{}` set the password at each start, but not from Secret `{secret}`, so the \
+         next start would restore the old one",
+        release.name()
+    );
+    let hint = mqctl!["upgrade", release.profile.name].comment("then the same command again");
+    Err(Failure::before_changes(ErrorKind::Mismatch, message).hint(hint))
 }
 
 /// Refuses a new Erlang cookie while the Secret has a password that the brokers get at their next

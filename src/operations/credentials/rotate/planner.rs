@@ -90,7 +90,7 @@ pub(super) fn before_boot(input: &RotationInput<'_>) -> Vec<Step> {
 
 /// Returns the steps for a new password while the brokers run.
 pub(crate) fn new_password(input: &RotationInput<'_>) -> Result<Vec<Step>, Failure> {
-    probe_login::require_none(input.state)?;
+    probe_login::require_none(input.state, input.source)?;
 
     let Release { profile, target, .. } = input.release;
     let (change, step) = change_password(target, input.state, &profile.credentials.username);

@@ -1,6 +1,7 @@
 //! Keeps a new password away from brokers whose probes log in with the old one. Every pod would
 //! become unready at the same time, and the kubelet would then kill all brokers.
 
+use super::rotation::NewSecretSource;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::objects::container::Probe;
 use crate::live::Live;
@@ -10,7 +11,8 @@ use crate::text::{mqctl, text};
 /// What a probe can use to check a broker without logging in.
 const WITHOUT_LOGIN: [&str; 4] = ["rabbitmq-diagnostics", "rabbitmqctl", "/dev/tcp/", "beam.smp"];
 
-pub(super) fn require_none(live: &Live) -> Result<(), Failure> {
+/// `source` says where the new password comes from.
+pub(super) fn require_none(live: &Live, source: NewSecretSource) -> Result<(), Failure> {
     let Release { profile, names, .. } = live.release();
 
     // During a rollout, the old pods have other probes than the template.
@@ -33,8 +35,13 @@ pub(super) fn require_none(live: &Live) -> Result<(), Failure> {
     // If no pod is ready, the password is already wrong, and an upgrade would be refused.
     if profile.replaces_login_probes() && live.ready().next().is_some() {
         let upgrade = mqctl!["upgrade", profile.name];
-        failure =
-            failure.hint(upgrade.comment("replaces these probes; then the same command again"));
+        failure = failure.hint(if source == NewSecretSource::Profile {
+            // An upgrade refuses a password that the brokers don't have.
+            let upgrade = text!["put the old password back for now, then: ", upgrade];
+            upgrade.comment("replaces these probes; then change it and rotate again")
+        } else {
+            upgrade.comment("replaces these probes; then the same command again")
+        });
     }
 
     let change = if live.secret_annotations.exists {

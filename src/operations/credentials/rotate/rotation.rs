@@ -4,7 +4,7 @@ use anyhow::Result;
 
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::{CredentialOrigin, ResolvedCredentials};
-use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::secret::{Secret, SecretKind, SecretStore};
 
 /// Where the new secret comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +56,21 @@ pub(crate) fn prepare(
         drop(local.secrets.remove(kind));
     }
     Ok(source)
+}
+
+/// For a deleted release. After a rotation, the Secret marks its password as pending until the next
+/// installation. This drops the mark if that rotation has finished, so that another one begins anew
+/// instead of resuming it.
+pub(super) fn drop_finished_password(local: &ResolvedCredentials, cluster: &mut SecretStore) {
+    let fingerprint = |store: &SecretStore, kind| store.get(kind).map(Secret::fingerprint);
+    let pending = fingerprint(cluster, SecretKind::NextPassword);
+
+    // mqctl rewrites the secrets file last, but never writes to a source of the profile.
+    let has_source = matches!(local.origin(SecretKind::Password), CredentialOrigin::Profile(_));
+    let is_saved = has_source || fingerprint(&local.secrets, SecretKind::Password) == pending;
+    if is_saved && fingerprint(cluster, SecretKind::Password) == pending {
+        drop(cluster.remove(SecretKind::NextPassword));
+    }
 }
 
 fn find_source(
