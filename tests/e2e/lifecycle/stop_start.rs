@@ -14,7 +14,7 @@ pub(super) fn stop_and_start(world: &World) {
     let (kept, releases) = (world.namespace.names(KEPT), world.releases());
 
     kill_after(world, &STOP, "-2 stopped");
-    shows(world, &["status", NAME], 1, &["a stop of `mq` was interrupted", "mqctl start mq"]);
+    shows(world, &["status", NAME], 1, &["a stop of `mq` was interrupted", "mqctl abandon mq"]);
     world.mqctl(&STOP).expect(0);
     assert_eq!(world.namespace.names("pods"), [""; 0]);
     assert_eq!((world.namespace.names(KEPT), world.releases()), (kept, releases), "all else stays");
