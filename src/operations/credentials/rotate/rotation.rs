@@ -59,7 +59,7 @@ pub(crate) fn prepare(
 }
 
 /// For a deleted release. After a rotation, the Secret marks its password as pending until the next
-/// installation. This drops the mark if that rotation has finished, so that another one begins anew
+/// installation. This drops the mark if that rotation has finished, so that the next one starts over
 /// instead of resuming it.
 pub(super) fn drop_finished_password(local: &ResolvedCredentials, cluster: &mut SecretStore) {
     let fingerprint = |store: &SecretStore, kind| store.get(kind).map(Secret::fingerprint);
