@@ -103,6 +103,20 @@ fn reports_what_the_version_refuses_and_accepts_unknown_types() {
 }
 
 #[test]
+fn refuses_what_only_a_newer_version_accepts() {
+    let definitions = json!({
+        "policies": [{"vhost": "/", "name": "retry", "pattern": ".*", "definition": {"delayed-retry-min": 5}}],
+        "exchanges": [{"vhost": "/", "name": "e", "type": "x-local-random", "durable": true}],
+    });
+
+    let old = checked(&definitions, "image: {tag: 3.13.7-management}\n", 65);
+
+    assert!(old.contains("`x-local-random` needs RabbitMQ 4.0"), "{old}");
+    assert!(old.contains("`delayed-retry-min` needs RabbitMQ 4.1"), "{old}");
+    checked(&definitions, "", 0);
+}
+
+#[test]
 fn reports_missing_plugins_and_references() {
     let shovel = |name: &str, queue: &str| {
         json!({"vhost": "/", "component": "shovel", "name": name, "value": {

@@ -456,3 +456,15 @@ fn suggested_commands_name_their_cluster() {
         "{run}"
     );
 }
+
+#[test]
+fn json_says_that_the_release_was_not_read() {
+    let world = World::installed();
+    world.respond("kubectl *", 1, "", "Unable to connect to the server");
+
+    for command in ["status", "doctor", "bundle", "recover --evidence-only"] {
+        let args: Vec<&str> = command.split(' ').chain(["prodmq", "-o", "json"]).collect();
+        let run = world.run(&args).assert_exit(69);
+        assert_eq!(run.json()["kind"], "Unread", "{run}");
+    }
+}
