@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::man;
 use crate::commands::{
     backup, check, clients, connect, credentials, definitions, doctor, explain, export, history,
-    inspect, list, logs, migrate, queues, recover, status, version,
+    inspect, list, logs, migrate, plan, queues, recover, status, version,
 };
 use crate::diagnosis::unknown::Unread;
 use crate::engine::report::ReportSection;
@@ -48,6 +48,7 @@ const DOCUMENTS: &[fn(&mut SchemaGenerator) -> Schema] = &[
     document::<list::ReleaseList<'_>>,
     document::<engine::report::ReportDocument<'_>>,
     document::<status::json::StatusDocument<'_>>,
+    document::<plan::without_profile::UpgradeCheck<'_>>,
     document::<version::VersionDocument>,
     document::<Unread<'_>>,
 ];

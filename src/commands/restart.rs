@@ -19,6 +19,9 @@ use crate::operations::lifecycle::{self, restart};
 /// it cannot read the queues. Classic queues are unavailable while their broker restarts. The same
 /// command resumes an interrupted restart.
 ///
+/// After each broker, mqctl waits up to a minute for the applications to come back. It names those
+/// that don't, asks at a terminal whether to go on, and exits with 5.
+///
 /// With one or two brokers no majority can remain, so all queues are unavailable for a while.
 #[derive(Debug, Args)]
 #[command(after_help = "\

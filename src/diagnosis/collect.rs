@@ -22,12 +22,12 @@ use crate::kube::objects::{self, Event};
 use crate::kube::target::Target;
 use crate::live::applications::Addresses;
 use crate::live::failed_read::{FailedRead, Read};
-use crate::live::journal;
 use crate::live::observe::{StateQuery, fetch_volume_nodes};
 use crate::live::preview::render::render_chart;
 use crate::live::references::{self, MissingReference, Planned};
 use crate::live::state::helm_records::{self, HelmRecords};
 use crate::live::state::{BrokerPod, ClusterState, Existence, PodState};
+use crate::live::{journal, nodes};
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::system::process::{Batch, CommandOutput, CommandSpec};
@@ -44,9 +44,8 @@ pub(crate) struct DoctorInput<'a> {
 }
 
 /// Reads the release once. Starts three child processes and one for each pod, all in parallel,
-/// because the names of the pods are known beforehand. Starts more only if the brokers have
-/// clients, if a pod is not ready, if
-/// the StatefulSet is scaled to zero, or if the Helm record names an API that not every cluster
+/// because the names of the pods are known beforehand. Then it reads their nodes. It starts more only if
+/// the brokers have clients, a pod is not ready, the StatefulSet is scaled to zero, or if the Helm record names an API that not every cluster
 /// serves.
 ///
 /// # Errors
@@ -109,6 +108,8 @@ pub(crate) fn examine(context: &Context, input: &DoctorInput<'_>) -> Result<Snap
     let answers = SnapshotInput { state, objects, outputs, now };
     let mut snapshot = Snapshot::new(answers, release, secrets);
     snapshot.applications.addresses = fetch_addresses(context, &snapshot);
+    let fetch = || nodes::fetch_evictions(&context.tools, target, &snapshot.cluster.pods);
+    snapshot.evictions = context.tools.remember_only("evictions", fetch);
     if !missing_objects::waiting_brokers(&snapshot).is_empty() {
         // The calls return the contents of Secrets, which must stay out of a bundle.
         let fetch = || fetch_missing_references(context, release, &snapshot.cluster);

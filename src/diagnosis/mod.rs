@@ -9,12 +9,14 @@
 //!   `fix` turns the changes that they ask for into commands, and works out their risk.
 //! - `lint` predicts problems from manifests, and `drift` compares the release with its profile.
 //!
+//! Before an upgrade of RabbitMQ, `compatibility` predicts what the new version will break.
 //! After an outage, `strategy` decides from the `evidence` which recoveries are possible.
 
 mod boot_failure;
 pub mod catalog;
 pub mod causes;
 pub(crate) mod collect;
+pub mod compatibility;
 pub(crate) mod data_in_pods;
 pub mod drift;
 pub mod evidence;

@@ -24,6 +24,7 @@ use crate::kube::target::Target;
 use crate::live::applications::Applications;
 use crate::live::failed_read::FailedRead;
 use crate::live::journal::recovery::RecoveryInProgress;
+use crate::live::nodes::Eviction;
 use crate::live::observe::events;
 use crate::live::references::MissingReference;
 use crate::live::state::{BrokerPod, ClusterState, PodState, VolumeClaim};
@@ -73,6 +74,8 @@ pub struct Snapshot {
     pub brokers: Vec<BrokerSnapshot>,
     pub evidence: Evidence,
     pub applications: Applications,
+    /// The brokers on nodes that are being drained.
+    pub evictions: Vec<Eviction>,
     /// What an upgrade would refuse. Only read if a pod is waiting for some object.
     pub missing_references: Vec<MissingReference>,
     /// The StorageClasses, with the default first. Only read if a claim is pending.
@@ -175,6 +178,7 @@ impl Snapshot {
             services: services.cloned().collect(),
             evidence: Evidence::assess(now, evidence),
             applications: applications(&brokers, now),
+            evictions: Vec::new(),
             missing_references: Vec::new(),
             storage_classes: Vec::new(),
             refused_users: BTreeMap::new(),

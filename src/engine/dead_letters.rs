@@ -11,10 +11,8 @@ use crate::text::printable::one_line;
 
 /// Adds the warning if one of the plan's operations stops a running broker.
 pub(crate) fn add_warning(context: &Context, plan: &mut Plan) -> Result<()> {
-    let stops_broker = plan.running_pods.iter().any(|(pod, _)| plan.ops().any(|op| op.stops(pod)));
-
     // A plan that announces the loss of all messages has nothing to add.
-    if !stops_broker || plan.notes.lost_messages.is_some() {
+    if !plan.stops_running_broker() || plan.notes.lost_messages.is_some() {
         return Ok(());
     }
 

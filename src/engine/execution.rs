@@ -6,6 +6,7 @@ use super::Plan;
 use super::journal::Journals;
 use super::lease::ReleaseLease;
 use super::report::ExecutionReport;
+use super::roll_call::RollCall;
 use crate::context::Context;
 use crate::error::{ErrorKind, Failure};
 use crate::helm;
@@ -25,6 +26,7 @@ pub(crate) struct Execution<'a> {
     pub(crate) lock: &'a ReleaseLease<'a>,
     pub(crate) journals: Journals<'a>,
     pub(crate) report: ExecutionReport,
+    pub(super) roll_call: Option<RollCall>,
     /// Replaces the completion message of the current step if the step could not do everything that
     /// was planned.
     pub(crate) done_message: Option<String>,

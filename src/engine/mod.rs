@@ -45,6 +45,7 @@ pub(crate) mod outdated;
 mod ownership;
 pub(crate) mod page;
 pub(crate) mod report;
+pub(crate) mod roll_call;
 mod run;
 mod session;
 pub mod step;
@@ -182,6 +183,14 @@ impl Plan {
         let mut complete = self.clone();
         complete.suspend_controllers();
         complete.steps.into_iter().flat_map(|step| step.ops(&self.target, &self.names))
+    }
+
+    fn stops_running_broker(&self) -> bool {
+        self.ops().any(|op| self.running_pods.iter().any(|(pod, _)| op.stops(pod)))
+    }
+
+    fn has_only_ready_pods(&self) -> bool {
+        self.running_pods.iter().all(|(_, state)| *state == PodState::Ready)
     }
 
     /// The differences that the steps list.

@@ -1,6 +1,7 @@
 //! What a plan reports besides its steps.
 
 use super::lost_messages::LostMessages;
+use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::{self, Difference};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint;
@@ -25,6 +26,8 @@ pub struct PlanNotes {
     pub drift: Vec<Difference>,
     /// Lint warnings for the release as the plan leaves it.
     pub forecast: Vec<Finding>,
+    /// What a new version of RabbitMQ does to the applications.
+    pub compatibility: Option<Compatibility>,
     /// The messages that the plan destroys. They are printed last, right before the prompt.
     pub lost_messages: Option<LostMessages>,
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::lost_messages::LostMessages;
 use super::{Impact, Overview, Plan, Step};
+use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::DriftEntry;
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::lint;
@@ -40,6 +41,8 @@ pub struct PlanDocument<'a> {
     drift: Vec<DriftEntry<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     lost_messages: Option<&'a LostMessages>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compatibility: Option<&'a Compatibility>,
 }
 
 impl Document for PlanDocument<'_> {}
@@ -187,6 +190,9 @@ impl Plan {
     /// The end of a page, which the user reads right before the prompt.
     fn warnings_page(&self) -> Page {
         let mut page = Page::new();
+        if let Some(compatibility) = &self.notes.compatibility {
+            page.append(compatibility.page());
+        }
         for warning in self.all_warnings() {
             page.warning(warning);
         }
@@ -238,6 +244,7 @@ impl Plan {
             forecast: &notes.forecast,
             drift: notes.fixed_by_steps.iter().chain(&notes.drift).map(DriftEntry::from).collect(),
             lost_messages: notes.lost_messages.as_ref(),
+            compatibility: notes.compatibility.as_ref(),
         }
     }
 }

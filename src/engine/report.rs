@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::Plan;
 use super::comparison::{Comparison, DataCheck};
+use super::roll_call::Attendance;
 use crate::error;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -28,6 +29,7 @@ pub(crate) struct ExecutionReport {
     pub(super) outputs: Vec<Box<dyn TaskOutput>>,
     /// The data after the plan, compared with the data before it.
     pub(super) comparison: Option<Comparison>,
+    pub(super) attendance: Option<Attendance>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -52,6 +54,12 @@ pub(crate) struct ReportDocument<'a> {
     not_reached: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     comparison: Option<DataCheck<'a>>,
+    /// Only after brokers with clients have restarted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    applications: Option<&'a Attendance>,
+    /// What the command prints after it has succeeded, such as the applications to restart.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    next_steps: &'a [Text],
     #[serde(flatten)]
     #[schemars(skip)]
     sections: BTreeMap<&'static str, Value>,
@@ -142,6 +150,9 @@ impl ExecutionReport {
             Some(_) if self.has_unannounced_losses() => ExitCode::PartialFailure,
             Some((_, error)) => error::kind_of(error).exit_code(),
             None if self.has_losses() => ExitCode::PartialFailure,
+            None if self.attendance.as_ref().is_some_and(Attendance::has_missing) => {
+                ExitCode::ApplicationsMissing
+            }
             None => ExitCode::Success,
         }
     }
@@ -163,6 +174,8 @@ impl ExecutionReport {
             failed,
             not_reached: &self.not_reached,
             comparison: self.comparison.as_ref().map(Comparison::data_check),
+            applications: self.attendance.as_ref(),
+            next_steps: if self.outcome().is_done() { &plan.next_steps } else { &[] },
             sections: sections.map(|Section(key, value)| (key, value)).collect(),
         }
     }

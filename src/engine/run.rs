@@ -60,6 +60,10 @@ pub(crate) fn execute(run: &mut Execution<'_>) -> ExecutionReport {
             continue;
         }
 
+        if let Some(roll_call) = &mut run.roll_call {
+            roll_call.note_step(run.plan, step);
+        }
+
         let seconds = begun.elapsed().as_secs_f64();
         let title = run.done_message.take().unwrap_or_else(|| step.done.clone());
         run.progress.finish_step(&title, seconds);

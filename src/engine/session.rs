@@ -10,6 +10,7 @@ use super::execution::Execution;
 use super::journal::Journals;
 use super::lease::{self, ReleaseLease};
 use super::report::{ExecutionReport, TaskOutput};
+use super::roll_call::RollCall;
 use super::{Impact, Plan, chart_review, dead_letters, guard, outdated, ownership, run};
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
@@ -119,7 +120,7 @@ impl Context {
             let report = self.execute(&plan, secrets, journals)?;
             Ok(self.print_problems(&plan, report))
         });
-        outcome.unwrap_or_else(|error| output::print_error(&error)) == ExitCode::Success
+        outcome.unwrap_or_else(|error| output::print_error(&error)).is_done()
     }
 
     /// Executes a plan that only gathers evidence, and returns its output. Returns `None` with
@@ -211,7 +212,8 @@ impl Context {
         lock.acquire()?;
 
         // This can take a while, so it comes before the last check of the state.
-        let noted = lock.with_renewal(|| NotedData::read(self, plan));
+        let (noted, roll_call) =
+            lock.with_renewal(|| (NotedData::read(self, plan), RollCall::begin(self, plan)));
         outdated::require_same_state(self, plan).inspect_err(|_| lock.release_unused())?;
 
         let is_animated = self.interactivity == Interactivity::Interactive && !self.globals.quiet;
@@ -224,9 +226,10 @@ impl Context {
             lock: &lock,
             journals,
             report: ExecutionReport::default(),
+            roll_call,
             done_message: None,
         };
-        let report = lock.with_renewal(|| match &noted {
+        let mut report = lock.with_renewal(|| match &noted {
             Some(noted) => noted.compare_after(&progress, || run::execute(&mut run)),
             None => run::execute(&mut run),
         });
@@ -237,6 +240,10 @@ impl Context {
         lock.release();
         if report.failed.is_none() {
             lease::remove_abandoned(self, plan);
+
+            // The change is complete, so others needn't wait for the applications too.
+            let roll_call = run.roll_call.filter(|_| !self.interrupted());
+            report.attendance = roll_call.and_then(|it| it.finish(self, plan, &progress));
         }
         Ok(report)
     }
@@ -308,6 +315,9 @@ impl Context {
             }
         }
 
+        if let Some(page) = report.attendance.map(|it| it.page()).filter(|page| !page.is_empty()) {
+            output::print_status_always(page);
+        }
         if let Some(comparison) = report.comparison {
             comparison.warnings().into_iter().for_each(output::print_warning);
             if let Some(failure) = comparison.failure(plan.profile_name()) {

@@ -83,6 +83,7 @@ error_codes! {
     MetadataLost = "METADATA-LOST",
     Inconsistent = "INCONSISTENT",
     ForcebootOn = "FORCEBOOT-ON",
+    PreStop = "PRE-STOP",
     ProbeKill = "PROBE-KILL",
     UpgradeLock = "UPGRADE-LOCK",
     DamagedData = "DAMAGED-DATA",

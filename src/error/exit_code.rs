@@ -9,6 +9,7 @@ pub enum ExitCode {
     ChangesFound,
     PartialFailure,
     ErrorsFound,
+    ApplicationsMissing,
     Usage,
     InvalidProfile,
     Unreachable,
@@ -23,12 +24,13 @@ pub enum ExitCode {
 
 impl ExitCode {
     /// mqctl's own exit codes, in ascending order.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Success,
         Self::Failed,
         Self::ChangesFound,
         Self::PartialFailure,
         Self::ErrorsFound,
+        Self::ApplicationsMissing,
         Self::Usage,
         Self::InvalidProfile,
         Self::Unreachable,
@@ -39,6 +41,11 @@ impl ExitCode {
         Self::Interrupted,
     ];
 
+    /// Whether a plan has run all its steps without a loss.
+    pub(crate) fn is_done(self) -> bool {
+        matches!(self, Self::Success | Self::ApplicationsMissing)
+    }
+
     pub fn code(self) -> u8 {
         match self {
             Self::Success => 0,
@@ -46,6 +53,7 @@ impl ExitCode {
             Self::ChangesFound => 2,
             Self::PartialFailure => 3,
             Self::ErrorsFound => 4,
+            Self::ApplicationsMissing => 5,
             Self::Usage => 64,
             Self::InvalidProfile => 65,
             Self::Unreachable => 69,
@@ -69,6 +77,7 @@ impl ExitCode {
             }
             Self::PartialFailure => "partly done, or data is missing",
             Self::ErrorsFound => "unhealthy, as `doctor` found",
+            Self::ApplicationsMissing => "done, but an application did not come back",
             Self::Usage => "usage error or missing confirmation",
             Self::InvalidProfile => "invalid profile or secrets file",
             Self::Unreachable => "state unknown: a cluster, broker or program did not answer",

@@ -11,6 +11,7 @@ pub mod discovery;
 pub mod failed_read;
 pub mod install_options;
 pub mod journal;
+pub mod nodes;
 pub(crate) mod observe;
 mod observed;
 pub(crate) mod ownership;

@@ -45,7 +45,7 @@ pub(crate) fn forget(broker: &str) -> Call {
 }
 
 /// Makes this broker join the cluster of the broker `peer`, unless it is a member. That
-/// deletes its own data.
+/// deletes its own data, so the call fails while the broker holds messages.
 pub(crate) fn join(peer: &str) -> Call {
     Function::JoinCluster.with(json!({"peer": peer})).within(LIMIT)
 }

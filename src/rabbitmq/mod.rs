@@ -22,6 +22,7 @@ pub(crate) mod connections;
 pub(crate) mod contents;
 pub mod dead_letters;
 pub mod definitions;
+pub mod habits;
 pub mod inventory;
 pub mod log;
 pub(crate) mod login;
@@ -49,7 +50,6 @@ pub(crate) mod well_known_passwords;
 #[serde(rename_all = "camelCase")]
 pub enum Detail {
     Defined,
-    Transient,
     Applications,
     DifferingSettings,
     Largest,
@@ -202,10 +202,6 @@ pub struct BrokerStatus {
     /// The definitions of the cluster in the format of an export; only with [`Detail::Defined`].
     #[serde(skip_serializing)]
     pub defined: Option<Value>,
-    /// The queues that are neither durable nor exclusive, as `VHOST NAME`; only with
-    /// [`Detail::Transient`].
-    #[serde(skip_serializing)]
-    pub transient: Option<Vec<String>>,
     /// The Erlang applications that run, among them the plugins; only with
     /// [`StatusQuery::comparing`].
     #[serde(skip_serializing)]

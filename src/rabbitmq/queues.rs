@@ -246,6 +246,21 @@ pub struct ClusterQueues {
     /// The version of the broker that answers; only in the same answers.
     #[serde(default, skip_serializing)]
     pub version: String,
+    /// Only in a report of the impaired queues. `None` if the broker could not tell.
+    #[serde(default, skip_serializing)]
+    pub dependents: Option<Vec<Dependents>>,
+}
+
+/// The queues that need a broker even while all their members run: either its classic queues, or
+/// the quorum queues and streams with fewer than three members.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Dependents {
+    pub broker: String,
+    pub is_classic: bool,
+    pub count: usize,
+    /// The first three.
+    pub names: Vec<QueueName>,
 }
 
 impl ClusterQueues {

@@ -55,6 +55,26 @@ impl Series {
     }
 }
 
+/// A series with a patch number. `Display` leaves out a patch number of zero.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Version(pub Series, pub u64);
+
+impl Version {
+    /// Takes the same texts as [`Series::parse`]. A series alone stands for its newest release.
+    pub fn parse(text: &str) -> Option<Self> {
+        Some(Self(Series::parse(text)?, patch(text).unwrap_or(u64::MAX)))
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self(series, 0) => write!(f, "{series}"),
+            Self(series, patch) => write!(f, "{series}.{patch}"),
+        }
+    }
+}
+
 /// Returns the version that an upgrade uses if the user names none for this series: the last
 /// community release up to 4.1, and from 4.2 on the release that the end-to-end tests run.
 pub fn default_version(series: Series) -> Option<&'static str> {

@@ -117,6 +117,14 @@ impl Progress {
         }
     }
 
+    /// Hides the spinners and bars while `work` prints or asks.
+    pub(crate) fn suspend<T>(&self, work: impl FnOnce() -> T) -> T {
+        match &self.bars {
+            Some(bars) => bars.suspend(work),
+            None => work(),
+        }
+    }
+
     /// Shows the state of a pod and its progress in tenths. Without progress bars, a line is
     /// printed only if the state changes.
     pub(crate) fn pod(&self, name: &str, state: &str, tenths: u64) {

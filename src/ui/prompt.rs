@@ -32,6 +32,14 @@ pub(crate) fn agrees(question: &str) -> Result<bool> {
     Ok(is_yes(&answer))
 }
 
+/// Like [`agrees`], while a plan runs. Ctrl-C then counts as no, because the plan has to end in
+/// good order.
+pub(crate) fn agrees_midway(question: &str) -> bool {
+    let input = Input::<String>::with_theme(&YesOrNo).with_prompt(question).allow_empty(true);
+    let answer = input.interact_text().inspect_err(|_| output::show_cursor());
+    answer.is_ok_and(|answer| is_yes(&answer))
+}
+
 /// Returns whether the answer is yes. The answer is a whole line, as in other programs: if a single
 /// key were enough, the Enter after it would answer the next question.
 fn is_yes(answer: &str) -> bool {

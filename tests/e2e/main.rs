@@ -17,6 +17,7 @@
     reason = "a test may do what the product must not, and ends by a panic that says why"
 )]
 
+mod applications;
 #[path = "../../benches/cluster/mod.rs"]
 mod benches;
 mod broker;
@@ -47,6 +48,7 @@ fn main() -> std::process::ExitCode {
     harness::runner::run(vec![
         ("drill", drill::tests()),
         ("backup", drill::backup::tests()),
+        ("applications", applications::tests()),
         ("migrate", migrate::tests()),
         ("families", families::tests()),
         ("discovery", discovery::tests()),

@@ -58,9 +58,7 @@ fn call_function(
             ok
         }
 
-        "mqctl_traffic:sample" => cluster.json(&format!("traffic.{pod}")).unwrap_or_else(
-            || json!({"members": [format!("rabbit@{pod}")], "hasStatistics": true}),
-        ),
+        "mqctl_traffic:sample" => traffic(cluster, pod),
         "mqctl_connections:close" => json!(1),
 
         "mqctl_credentials:open_users" => cluster.json("open-users").unwrap_or_else(|| json!([])),
@@ -154,6 +152,20 @@ fn status(cluster: &Cluster, pod: &str, input: &Value) -> Result<Value, Reply> {
         );
     }
     Ok(status)
+}
+
+/// The file `traffic.POD`, or else no clients. The status of a broker has its habits too.
+fn traffic(cluster: &Cluster, pod: &str) -> Value {
+    cluster.json(&format!("traffic.{pod}")).unwrap_or_else(|| {
+        let mut habits = json!({"settings": {}, "plugins": []});
+        let status = cluster.json(&format!("answer.{pod}")).unwrap_or_default();
+        for key in ["version", "khepri", "flagsOff", "settings", "plugins", "uses"] {
+            if !status[key].is_null() {
+                habits[key] = status[key].clone();
+            }
+        }
+        json!({"members": [format!("rabbit@{pod}")], "hasStatistics": true, "habits": habits})
+    })
 }
 
 /// As base64: from the file `runs-with`, where a test has written what the brokers have, or else

@@ -125,9 +125,10 @@ impl Call {
         self.stdin.starts_with("pod=")
     }
 
-    /// Whether the call belongs to the comparison of the data before and after a change.
+    /// Whether the call belongs to the comparison of the data or the applications before and after a change.
     pub fn is_comparison(&self) -> bool {
         matches!(self.function(), Some("mqctl_contents:read" | "mqctl_activity:sample"))
+            || self.stdin.contains(r#""presence""#)
             || self.has("--chunk-size=0")
     }
 

@@ -99,11 +99,11 @@ service:
 # data needs minutes; a kill costs it a long recovery.
 terminationGracePeriodSeconds: 600
 
-preStop:
-  # How long a node waits at most for a stop that costs no queue its majority. At once, without
-  # a wait: when every other node is stopping too, when this one has not booted, with fewer than
-  # three members, and when the pod was annotated mqctl/stopping=true before its deletion.
-  limitSeconds: 60
+# A broker that is told to stop first waits until no queue needs it for its majority. It doesn't wait if
+# all other brokers are stopping too, if it hasn't booted, if the cluster has fewer than three members,
+# or if its pod was annotated with mqctl/stopping=true. By default, the wait can take four fifths of
+# the grace period, which leaves the rest for the stop. Set `limitSeconds` here to change that.
+preStop: {}
 
 # For clusters whose policies demand a liveness probe. It asks only whether the Erlang VM exists, so that it
 # never restarts a node that waits for others or recovers. Nothing else needs it: a broker that fails ends by itself.

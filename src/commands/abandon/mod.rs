@@ -63,7 +63,7 @@ pub(crate) fn run(args: &AbandonArgs, context: &Context) -> Result<ExitCode> {
         }
 
         let exit_code = context.run_secondary_plan(&plan)?;
-        if exit_code != ExitCode::Success {
+        if !exit_code.is_done() {
             return Ok(exit_code);
         }
         live = observe(context, &release)?;

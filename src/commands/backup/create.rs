@@ -55,7 +55,7 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
     if is_interrupted {
         let plan = start_again(context, &live);
         let exit_code = context.run_secondary_plan(&plan)?;
-        if exit_code != ExitCode::Success {
+        if !exit_code.is_done() {
             return Ok(exit_code);
         }
         live = observe(context, &release)?;
@@ -73,7 +73,7 @@ pub(super) fn run(args: &CreateArgs, context: &Context) -> Result<ExitCode> {
         BackupRequest { is_cold: args.cold, keep: args.keep, repository_flag: args.place.flag() };
     let plan = plan(&request, context, &live, &health, repository, &secrets)?;
     let exit_code = context.run_plan_with_secrets(&plan, &mut secrets)?;
-    if exit_code != ExitCode::Success {
+    if !exit_code.is_done() {
         let has_started = context.clean_up(|| abandon(context, &release));
         if !has_started {
             output::print_warning(text![

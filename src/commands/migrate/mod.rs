@@ -131,7 +131,7 @@ pub(crate) fn run(args: &MigrateArgs, context: &Context) -> Result<ExitCode> {
             return context.run_plan(&plan);
         }
         let exit_code = context.run_secondary_plan(&plan)?;
-        if exit_code != ExitCode::Success {
+        if !exit_code.is_done() {
             return Ok(exit_code);
         }
     }

@@ -77,8 +77,16 @@ struct HelmRevision<'a> {
 }
 
 #[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 struct BrokerState<'a> {
     pod: &'a str,
+    /// The Kubernetes node of the pod.
+    node: Option<&'a str>,
+    zone: Option<&'a str>,
+    /// Whether the cluster and its replicated queues keep their majorities without this broker.
+    safe_to_stop: Option<bool>,
+    /// What a stop would interrupt.
+    stop_effect: Option<String>,
     state: String,
     restarts: Option<u64>,
     broker: Option<&'a BrokerStatus>,
@@ -134,6 +142,10 @@ impl StatusReport<'_> {
         let pods = self.release.names.pods.iter();
         let nodes = pods.zip(&self.answers).map(|(pod, answer)| BrokerState {
             pod,
+            node: self.node_of(pod),
+            zone: self.zone_of(pod),
+            safe_to_stop: self.stop_safety(pod).is_safe(),
+            stop_effect: self.stop_safety(pod).reason(),
             state: self.pod_state(pod).to_string(),
             restarts: self.pod(pod).map(|pod| pod.restarts),
             broker: answer.as_ref().ok(),

@@ -26,7 +26,8 @@ pub(crate) mod report;
 /// Show the state of a release on one page
 ///
 /// Asks Helm, Kubernetes and every broker, and compares the release with the profile. Each queue
-/// counts for the broker that has its leader.
+/// counts for the broker that has its leader. The page also says where each broker runs, and whether
+/// it is safe to stop right now.
 ///
 /// Exit code 0 means healthy, 1 unhealthy, stopped or not installed, and 69 unknown because not
 /// everything could be read. Differences from the profile do not change the exit code.

@@ -46,6 +46,10 @@ impl StatusReport<'_> {
             body.blank();
             body.table(self.brokers());
             body.blank();
+            if let Some(placement) = self.placement() {
+                body.table(placement);
+                body.blank();
+            }
             body.table(self.facts());
             if !self.failed.is_empty() {
                 body.blank();
@@ -151,6 +155,28 @@ impl StatusReport<'_> {
             rows.push(row);
         }
         Table::new(rows)
+    }
+
+    /// Where the brokers run, and whether their nodes can be drained. `None` if no pod has a node.
+    fn placement(&self) -> Option<Table> {
+        let pods = &self.release.names.pods;
+        let mut rows = vec![["broker", "node", "zone", "safe to stop"].map(str::to_owned)];
+
+        for pod in pods {
+            let Some(node) = self.node_of(pod) else { continue };
+            let safety = self.stop_safety(pod);
+            let mut answer = safety.to_string();
+
+            let mut neighbors = pods.clone();
+            neighbors.retain(|other| other != pod && self.node_of(other) == Some(node));
+            if safety.is_safe() == Some(true) && !neighbors.is_empty() {
+                answer += &format!("; shares its node with {}", neighbors.join(", "));
+            }
+
+            let zone = self.zone_of(pod).unwrap_or("-");
+            rows.push([pod.clone(), one_line(node), one_line(zone), answer]);
+        }
+        (rows.len() > 1).then(|| Table::new(rows))
     }
 
     fn facts(&self) -> Table {

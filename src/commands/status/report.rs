@@ -1,5 +1,7 @@
 //! What `status` has read, and the conclusions that its page and its JSON share.
 
+use std::collections::BTreeMap;
+
 use anyhow::Result;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -12,14 +14,16 @@ use crate::diagnosis::drift::{Difference, DriftInput};
 use crate::diagnosis::finding::Finding;
 use crate::diagnosis::health::checkup::{self, Checkup};
 use crate::diagnosis::health::queue_summary::Queues;
+use crate::diagnosis::health::stop_safety::StopSafety;
 use crate::diagnosis::verdict::Verdict;
 use crate::kube::kubectl;
 use crate::kube::objects::Service;
+use crate::kube::objects::node::Node;
 use crate::kube::target::Target;
-use crate::live::discovery;
 use crate::live::failed_read::FailedRead;
 use crate::live::state::helm_records::HelmRecords;
 use crate::live::state::{BrokerPod, ClusterState, PodState, ScaledToZero};
+use crate::live::{discovery, nodes};
 use crate::profile::Release;
 use crate::rabbitmq::log::trusted::{self, LOG_LINES};
 use crate::rabbitmq::traffic::Activity;
@@ -34,6 +38,8 @@ pub(crate) struct StatusReport<'a> {
     /// In the order of the pods' names.
     pub(super) answers: Vec<Result<BrokerStatus, String>>,
     pub(super) queues: Queues,
+    /// The Kubernetes nodes of the brokers, if the user may read them.
+    nodes: BTreeMap<String, Node>,
     pub(super) secrets: &'a SecretStore,
     /// What keeps the release from being healthy.
     pub(super) problems: Vec<Finding>,
@@ -93,6 +99,7 @@ impl<'a> StatusReport<'a> {
         Ok(Self {
             drift: drift.differences(),
             last_backup: LastBackup::of(context, target, &state),
+            nodes: nodes::fetch(&context.tools, target, &state.pods),
             release,
             state,
             records,
@@ -203,6 +210,29 @@ impl<'a> StatusReport<'a> {
 
     pub(super) fn pod(&self, name: &str) -> Option<&BrokerPod> {
         self.state.pods.iter().find(|pod| pod.name == name)
+    }
+
+    pub(super) fn node_of(&self, pod: &str) -> Option<&str> {
+        self.pod(pod)?.node.as_deref()
+    }
+
+    pub(super) fn zone_of(&self, pod: &str) -> Option<&str> {
+        self.nodes.get(self.node_of(pod)?)?.zone()
+    }
+
+    pub(super) fn stop_safety(&self, pod: &str) -> StopSafety {
+        // After a partition, each side has its own view.
+        let mut reports = self.running().filter_map(BrokerStatus::impaired_queues);
+        let report = reports.next().filter(|_| reports.next().is_none());
+        let uses_khepri = self.running().any(|broker| broker.khepri == Some(true));
+
+        // A broker that waits in its preStop hook still counts for every majority.
+        let mut others = self.state.pods.iter().filter(|other| other.name != pod);
+        let stopping = others.find(|other| other.state == PodState::Terminating);
+        match (StopSafety::of(pod, report, uses_khepri), stopping) {
+            (StopSafety::Safe(_), Some(other)) => StopSafety::AnotherStops(other.name.clone()),
+            (safety, _) => safety,
+        }
     }
 
     pub(super) fn pod_state(&self, name: &str) -> PodState {

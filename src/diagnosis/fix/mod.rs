@@ -301,8 +301,11 @@ fn describe(snapshot: &Snapshot, changes: &[Change]) -> String {
 }
 
 /// Whether someone has added brokers with kubectl. Any upgrade or rollback would remove them again.
-fn is_scaled_up(snapshot: &Snapshot) -> bool {
-    let rendered = snapshot.cluster.chart_source.as_ref().and_then(|source| source.replicas);
+pub(super) fn is_scaled_up(snapshot: &Snapshot) -> bool {
+    let rendered = match snapshot.profile.discovered {
+        Some(_) => snapshot.cluster.chart_source.as_ref().and_then(|source| source.replicas),
+        None => Some(snapshot.profile.replicas.into()),
+    };
     rendered.is_some() && snapshot.set["spec"]["replicas"].as_u64() > rendered
 }
 

@@ -25,6 +25,7 @@ mod objects;
 pub mod queue_faults;
 pub(crate) mod queue_summary;
 pub(crate) mod silent_nodes;
+pub(crate) mod stop_safety;
 
 /// What the profile expects of the brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -39,14 +39,15 @@ pub(super) fn no_headless_service(snapshot: &Snapshot) -> Option<Finding> {
     };
 
     let fix = match snapshot.cluster.release.get() {
+        _ if fix::is_scaled_up(snapshot) => fix::reapply(snapshot),
         // A rollback to the current revision creates missing objects and changes nothing else.
         Some(release) if is_missing => {
             let name = snapshot.profile.release.as_str();
-            snapshot.target.helm(&["rollback", name, release.revision.as_str()])
+            snapshot.target.helm(&["rollback", name, release.revision.as_str()]).into()
         }
         // With server-side apply, Helm keeps fields that others have set. `mqctl upgrade` reclaims
         // them first.
-        _ => mqctl!["upgrade", snapshot.profile.name],
+        _ => mqctl!["upgrade", snapshot.profile.name].into(),
     };
 
     let title = format!("the headless Service {problem}: the brokers cannot find each other");

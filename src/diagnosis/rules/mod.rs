@@ -24,6 +24,7 @@ mod deletion;
 mod deprecated;
 mod disk;
 mod dns;
+mod drain;
 mod force_boot;
 mod helm;
 mod image;
@@ -162,6 +163,8 @@ pub const RULES: &[(Layer, Rule)] = &[
     (Layer::Applications, Application(connections::churn)),
     (Layer::Applications, Release(connections::earlier_churn)),
     (Layer::Applications, Application(connections::refused_logins)),
+    (Layer::Deletion, Broker(drain::blocked_eviction)),
+    (Layer::Deletion, Broker(drain::waiting_hook)),
     (Layer::Deletion, Broker(deletion::stuck_pod)),
     (Layer::Deletion, Broker(deletion::deleted_claim)),
     (Layer::Deletion, Release(operator::owned_claims)),

@@ -19,6 +19,7 @@ pub use volume_claim::VolumeClaim;
 
 mod config;
 pub mod container;
+pub mod disruption_budget;
 mod event;
 pub(crate) mod kind;
 mod namespace;
@@ -42,6 +43,7 @@ pub struct Metadata {
     pub generation: u64,
     pub creation_timestamp: String,
     pub deletion_timestamp: Option<String>,
+    pub deletion_grace_period_seconds: Option<i64>,
     pub labels: BTreeMap<String, String>,
     pub annotations: BTreeMap<String, String>,
     pub finalizers: Vec<String>,

@@ -18,6 +18,13 @@ pub struct Node {
 pub struct NodeSpec {
     /// Whether the node is cordoned.
     pub unschedulable: bool,
+    taints: Vec<Taint>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct Taint {
+    key: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -27,6 +34,17 @@ struct NodeStatus {
 }
 
 impl Node {
+    pub fn zone(&self) -> Option<&str> {
+        self.metadata.label("topology.kubernetes.io/zone")
+    }
+
+    /// Whether someone is about to evict its pods. The Cluster Autoscaler and Karpenter taint a
+    /// node instead of cordoning it.
+    pub fn is_draining(&self) -> bool {
+        const TAINTS: [&str; 2] = ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
+        self.spec.unschedulable || self.spec.taints.iter().any(|it| TAINTS.contains(&&*it.key))
+    }
+
     pub fn is_ready(&self) -> bool {
         let conditions = &self.status.conditions;
         conditions.iter().any(|condition| condition.kind == "Ready" && condition.status == "True")
@@ -47,12 +65,26 @@ struct Term {
     match_fields: Vec<Requirement>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+/// An entry of `matchExpressions`.
+#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-struct Requirement {
+pub(super) struct Requirement {
     key: String,
     operator: String,
     values: Vec<String>,
+}
+
+impl Requirement {
+    pub(super) fn is_met_by(&self, object: &Metadata) -> bool {
+        let label = object.label(&self.key);
+        let is_listed = self.values.iter().any(|value| Some(value.as_str()) == label);
+        match self.operator.as_str() {
+            "In" => is_listed,
+            "NotIn" => !is_listed,
+            "Exists" => label.is_some(),
+            _ => label.is_none(),
+        }
+    }
 }
 
 impl NodeSelector {

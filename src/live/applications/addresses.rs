@@ -6,20 +6,21 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::Workload;
 use crate::context::Context;
 use crate::kube::kubectl;
 use crate::kube::objects::Metadata;
-use crate::kube::objects::pod::PodAddress;
+use crate::kube::objects::pod::{ContainerStatus, PodAddress};
 use crate::kube::target::Target;
 
 /// What has an address.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Source {
-    /// `name` is `NAMESPACE/POD`, and `workload` such as `Deployment shop/checkout`.
+    /// `name` is `NAMESPACE/POD`.
     Pod {
         name: String,
-        workload: String,
+        workload: Workload,
     },
     Node(String),
     Loopback,
@@ -51,6 +52,9 @@ pub struct Addresses {
     sources: BTreeMap<IpAddr, Source>,
     /// The pods of all namespaces were read.
     pub is_complete: bool,
+    /// The pods that are meant to be working, even if they have failed, by `NAMESPACE/POD`.
+    #[serde(skip)]
+    unfinished: BTreeMap<String, Workload>,
 }
 
 /// A cluster may have thousands of pods, so these types skip all that `kube::objects::pod` has more.
@@ -72,6 +76,7 @@ struct ListedPod {
 struct ListedSpec {
     host_network: bool,
     node_name: String,
+    restart_policy: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -82,6 +87,24 @@ struct ListedStatus {
     host_ip: String,
     #[serde(rename = "podIPs")]
     ips: Vec<PodAddress>,
+    #[serde(rename = "containerStatuses")]
+    containers: Vec<ContainerStatus>,
+}
+
+impl ListedPod {
+    fn full_name(&self) -> String {
+        format!("{}/{}", self.metadata.namespace, self.metadata.name)
+    }
+
+    /// A sidecar can keep a pod running after its job has succeeded.
+    fn is_finished(&self) -> bool {
+        let mut ends = self.status.containers.iter().filter_map(|it| it.state.terminated.as_ref());
+        let has_succeeded =
+            self.spec.restart_policy != "Always" && ends.any(|it| it.exit_code == 0);
+        has_succeeded
+            || self.status.phase == "Succeeded"
+            || self.metadata.deletion_timestamp.is_some()
+    }
 }
 
 impl Addresses {
@@ -95,7 +118,11 @@ impl Addresses {
             if let Ok(reply) = context.tools.run(&call)
                 && let Ok(list) = serde_json::from_str::<PodList>(&reply.stdout)
             {
-                return Self { sources: sources(&list.items), is_complete: namespace.is_none() };
+                return Self {
+                    sources: sources(&list.items),
+                    is_complete: namespace.is_none(),
+                    unfinished: unfinished(&list.items),
+                };
             }
         }
         Self::default()
@@ -126,7 +153,7 @@ impl Addresses {
     /// The workload, or what is known instead. Clients with the same text belong together.
     pub fn application(&self, address: &str) -> String {
         match self.source(address) {
-            Source::Pod { workload, .. } => workload.clone(),
+            Source::Pod { workload, .. } => workload.to_string(),
             Source::Node(node) => format!("through node {node}"),
             Source::Plugin => "a plugin in the broker".to_owned(),
             Source::Outside => format!("outside: {address}"),
@@ -141,6 +168,24 @@ impl Addresses {
             _ => None,
         }
     }
+
+    /// Whether the pod `NAMESPACE/POD` exists, isn't being deleted, and hasn't finished its work.
+    pub(crate) fn expects(&self, pod: &str) -> bool {
+        self.unfinished.contains_key(pod)
+    }
+
+    /// How many pods a workload has got since an earlier reading. The next run of a job has work of
+    /// its own, and doesn't count.
+    pub(crate) fn new_pods(&self, workload: &Workload, earlier: &Self) -> usize {
+        let pods = self.unfinished.iter().filter(|(_, of)| *of == workload && !of.is_job());
+        pods.filter(|(pod, _)| !earlier.expects(pod)).count()
+    }
+
+    /// Whether a read has failed that worked for the earlier reading.
+    pub(crate) fn sees_less_than(&self, earlier: &Self) -> bool {
+        (earlier.is_complete && !self.is_complete)
+            || (self.sources.is_empty() && !earlier.sources.is_empty())
+    }
 }
 
 /// A listener for IPv6 reports an IPv4 client as `::ffff:10.0.0.1`.
@@ -150,7 +195,7 @@ fn parse(address: &str) -> Option<IpAddr> {
 
 fn sources(pods: &[ListedPod]) -> BTreeMap<IpAddr, Source> {
     let mut sources = BTreeMap::new();
-    for ListedPod { metadata, spec, status } in pods {
+    for pod @ ListedPod { metadata, spec, status } in pods {
         if let Some(address) = parse(&status.host_ip) {
             sources.insert(address, Source::Node(spec.node_name.clone()));
         }
@@ -160,33 +205,26 @@ fn sources(pods: &[ListedPod]) -> BTreeMap<IpAddr, Source> {
             continue;
         }
         for address in status.ips.iter().filter_map(|address| parse(&address.ip)) {
-            let name = format!("{}/{}", metadata.namespace, metadata.name);
-            sources.insert(address, Source::Pod { name, workload: workload(metadata) });
+            let workload = Workload::of_pod(metadata);
+            sources.insert(address, Source::Pod { name: pod.full_name(), workload });
         }
     }
     sources
 }
 
-/// Needs no further read: a Deployment adds the hash of its template to the name of its `ReplicaSet`,
-/// and a `CronJob` adds the minutes since 1970 to the name of its Job.
-fn workload(pod: &Metadata) -> String {
-    let Some(owner) = pod.owner_references.first() else {
-        return format!("Pod {}/{}", pod.namespace, pod.name);
+fn unfinished(pods: &[ListedPod]) -> BTreeMap<String, Workload> {
+    fn job_of(pod: &ListedPod) -> Option<(&str, &str)> {
+        let job = pod.metadata.owner_references.iter().find(|owner| owner.kind == "Job")?;
+        Some((&pod.metadata.namespace, &job.name))
+    }
+
+    // A job keeps the pod of a failed attempt after another attempt has succeeded.
+    let (finished, others): (Vec<_>, Vec<_>) = pods.iter().partition(|pod| pod.is_finished());
+    let finished_jobs: BTreeSet<_> = finished.into_iter().filter_map(job_of).collect();
+    let is_made_up_for = |pod: &ListedPod| {
+        pod.status.phase == "Failed" && job_of(pod).is_some_and(|job| finished_jobs.contains(&job))
     };
 
-    let (kind, name) = match (owner.kind.as_str(), owner.name.rsplit_once('-')) {
-        ("ReplicaSet", Some((name, hash))) if pod.label("pod-template-hash") == Some(hash) => {
-            ("Deployment", name)
-        }
-        ("Job", Some((name, minutes))) if minutes.parse().is_ok_and(is_recent_minute) => {
-            ("CronJob", name)
-        }
-        (kind, _) => (kind, owner.name.as_str()),
-    };
-    format!("{kind} {}/{name}", pod.namespace)
-}
-
-/// From 2023 to 2065. A date such as 20261229 is lower.
-fn is_recent_minute(minutes: u32) -> bool {
-    (28_000_000..50_000_000).contains(&minutes)
+    let others = others.into_iter().filter(|pod| !is_made_up_for(pod));
+    others.map(|pod| (pod.full_name(), Workload::of_pod(&pod.metadata))).collect()
 }

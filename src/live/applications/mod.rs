@@ -12,6 +12,7 @@ use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::kube::kubectl;
+use crate::kube::target::Target;
 use crate::profile::Release;
 use crate::rabbitmq::pod_of;
 use crate::rabbitmq::traffic::{ClientId, Part, Sample, Traffic, TrafficQuery};
@@ -21,8 +22,10 @@ use crate::text::printable::one_line;
 use crate::ui::page::Page;
 
 pub use addresses::{Addresses, Source};
+pub use workload::Workload;
 
 mod addresses;
+mod workload;
 
 pub const NO_STATISTICS: &str = "RabbitMQ does not count the messages of each client, so publishers \
     and loops are unknown; enable the plugin rabbitmq_prometheus, or set `collect_statistics = fine`";
@@ -47,14 +50,57 @@ impl Applications {
         release: &Release,
         query: &TrafficQuery<'_>,
     ) -> Result<Self> {
-        let (answers, addresses) = std::thread::scope(|scope| {
+        let Release { target, names, .. } = release;
+        let (applications, addresses) = std::thread::scope(|scope| {
             let has_connections = query.parts.contains(&Part::Connections);
             let addresses =
-                has_connections.then(|| scope.spawn(|| Addresses::fetch(context, &release.target)));
-            let answers = ask_members(context, release, query);
-            (answers, addresses.and_then(|thread| thread.join().ok()).unwrap_or_default())
+                has_connections.then(|| scope.spawn(|| Addresses::fetch(context, target)));
+            let applications = Self::ask_members(context, target, &names.pods, query);
+            (applications, addresses.and_then(|thread| thread.join().ok()).unwrap_or_default())
         });
-        Ok(Self { addresses, ..Self::new(query.window, &answers?) })
+
+        let applications = applications?;
+        if applications.brokers.is_empty() {
+            return Err(no_answer(context, release, &applications.failed));
+        }
+        Ok(Self { addresses, ..applications })
+    }
+
+    /// Asks the brokers in these pods. The result knows no address yet.
+    ///
+    /// # Errors
+    /// The user may not run commands in the pods, or presses Ctrl-C.
+    pub(crate) fn ask(
+        context: &Context,
+        target: &Target,
+        pods: &[String],
+        query: &TrafficQuery<'_>,
+    ) -> Result<Self> {
+        Ok(Self::new(query.window, &ask_pods(context, target, query, pods)?))
+    }
+
+    /// Like [`Self::ask`], for a cluster that may have more or fewer brokers than these pods. The
+    /// first answers show that.
+    pub(crate) fn ask_members(
+        context: &Context,
+        target: &Target,
+        pods: &[String],
+        query: &TrafficQuery<'_>,
+    ) -> Result<Self> {
+        let mut answers = ask_pods(context, target, query, pods)?;
+        let nodes = answers.values().flatten().flat_map(|sample| &sample.members);
+        let members: BTreeSet<String> = nodes.map(|node| pod_of(node)).collect();
+        anyhow::ensure!(
+            members.len() <= MAX_BROKERS as usize,
+            "the brokers report {} members, but mqctl manages at most {MAX_BROKERS}",
+            members.len()
+        );
+
+        answers.retain(|pod, answer| answer.is_ok() || members.is_empty() || members.contains(pod));
+        let others: Vec<String> =
+            members.into_iter().filter(|pod| !answers.contains_key(pod)).collect();
+        answers.extend(ask_pods(context, target, query, &others)?);
+        Ok(Self::new(query.window, &answers))
     }
 
     /// Joins the answers of the brokers. It knows no address yet.
@@ -144,35 +190,14 @@ impl Applications {
 /// For each pod its sample, or why it has none.
 type Answers = BTreeMap<String, Result<Sample, String>>;
 
-/// The cluster may have more or fewer brokers than the profile, which the first answers show.
-fn ask_members(context: &Context, release: &Release, query: &TrafficQuery<'_>) -> Result<Answers> {
-    let mut answers = ask(context, release, query, &release.names.pods)?;
-    let nodes = answers.values().flatten().flat_map(|sample| &sample.members);
-    let members: BTreeSet<String> = nodes.map(|node| pod_of(node)).collect();
-    if members.is_empty() {
-        return Err(no_answer(context, release, &answers));
-    }
-    anyhow::ensure!(
-        members.len() <= MAX_BROKERS as usize,
-        "the brokers report {} members, but mqctl manages at most {MAX_BROKERS}",
-        members.len()
-    );
-
-    answers.retain(|pod, answer| answer.is_ok() || members.contains(pod));
-    let others: Vec<String> =
-        members.into_iter().filter(|pod| !answers.contains_key(pod)).collect();
-    answers.extend(ask(context, release, query, &others)?);
-    Ok(answers)
-}
-
-fn ask(
+fn ask_pods(
     context: &Context,
-    release: &Release,
+    target: &Target,
     query: &TrafficQuery<'_>,
     pods: &[String],
 ) -> Result<Answers> {
     let call = query.call();
-    let calls: Vec<_> = pods.iter().map(|pod| call.on(&release.target, pod)).collect();
+    let calls: Vec<_> = pods.iter().map(|pod| call.on(target, pod)).collect();
     let replies = context.tools.run_all(&calls);
     context.stop_if_interrupted()?;
 
@@ -187,14 +212,14 @@ fn ask(
     Ok(answers)
 }
 
-fn no_answer(context: &Context, release: &Release, answers: &Answers) -> anyhow::Error {
+fn no_answer(context: &Context, release: &Release, failed: &[FailedRead]) -> anyhow::Error {
     // This read has the better error if the whole cluster is out of reach.
     if let Err(error) = Live::observe(&context.tools, &StateQuery::new(release, &[])) {
         return error;
     }
 
     let mut message = format!("no broker of `{}` answers", release.target.release);
-    if let Some(Err(reason)) = answers.values().next() {
+    if let Some(FailedRead { reason, .. }) = failed.first() {
         message += &format!(": {reason}");
     }
     Failure::new(ErrorKind::Unreachable, message)

@@ -1,10 +1,16 @@
-//! Finds the applications in the namespace that use a Secret.
+//! Finds the applications that use a Secret.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
+use serde_json::Value;
 
 use crate::helm::manifest_diff::object_name;
+use crate::kube::objects::Metadata;
 use crate::kube::objects::pod::PodSpec;
+use crate::kube::target::Target;
 use crate::kube::{kubectl, objects};
+use crate::live::applications::Workload;
 use crate::profile::Release;
 use crate::system::process::CommandRunner;
 
@@ -28,7 +34,79 @@ pub(crate) fn fetch(
         return Ok(Vec::new());
     }
 
-    let reply = tools.run(&kubectl::list_all(&release.target, WORKLOADS))?;
+    let applications = applications(tools, release, &release.target.namespace)?;
+    let mut readers = Vec::new();
+    for secret in secrets {
+        if let Some((reader, _)) = applications.iter().find(|(_, pod)| pod.uses_secret(secret)) {
+            readers.push((secret.clone(), object_name(reader)));
+        }
+    }
+    Ok(readers)
+}
+
+/// One key of a Secret.
+pub(crate) struct SecretKey {
+    namespace: String,
+    secret: String,
+    key: String,
+}
+
+impl SecretKey {
+    pub(crate) fn new(namespace: &str, secret: &str, key: &str) -> Self {
+        Self { namespace: namespace.to_owned(), secret: secret.to_owned(), key: key.to_owned() }
+    }
+
+    fn is_read_by(&self, pod: &PodSpec) -> bool {
+        let uses = pod.secret_uses();
+        uses.iter().any(|it| it.secret == self.secret && it.key.is_none_or(|key| key == self.key))
+    }
+}
+
+/// Each workload besides mqctl's own that reads one of these keys, with the name of the Secret.
+///
+/// # Errors
+/// The cluster is unreachable.
+pub(crate) fn workloads(
+    tools: &CommandRunner,
+    release: &Release,
+    keys: &[SecretKey],
+) -> Result<BTreeMap<Workload, String>> {
+    let namespaces: BTreeSet<&str> = keys.iter().map(|key| key.namespace.as_str()).collect();
+
+    let mut readers = BTreeMap::new();
+    for namespace in namespaces {
+        for (object, pod) in applications(tools, release, namespace)? {
+            let read = keys.iter().find(|key| key.namespace == namespace && key.is_read_by(&pod));
+            if let Some((workload, key)) = workload_of(&object).zip(read) {
+                readers.insert(workload, key.secret.clone());
+            }
+        }
+    }
+    Ok(readers)
+}
+
+/// Returns `None` for a pod that has ended, and for mqctl's own objects.
+fn workload_of(object: &Value) -> Option<Workload> {
+    let metadata: Metadata = objects::parse(&object["metadata"]).ok()?;
+    let has_ended = matches!(object["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
+    if has_ended || metadata.label("app.kubernetes.io/managed-by") == Some("mqctl") {
+        return None;
+    }
+
+    Some(match objects::kind(object) {
+        "Pod" => Workload::of_pod(&metadata),
+        kind => Workload::new(kind, &metadata.namespace, &metadata.name),
+    })
+}
+
+/// The objects in a namespace that have a pod spec, except for the brokers.
+fn applications(
+    tools: &CommandRunner,
+    release: &Release,
+    namespace: &str,
+) -> Result<Vec<(Value, PodSpec)>> {
+    let target = Target { namespace: namespace.to_owned(), ..release.target.clone() };
+    let reply = tools.run(&kubectl::list_all(&target, WORKLOADS))?;
     if !reply.success() && !reply.stderr.contains("forbidden") {
         return Err(kubectl::from_output("kubectl get", &reply).into());
     }
@@ -36,6 +114,7 @@ pub(crate) fn fetch(
     let mut applications = Vec::new();
     for object in kubectl::items(&reply) {
         let is_broker = match objects::kind(&object) {
+            _ if namespace != release.target.namespace => false,
             "StatefulSet" => objects::name(&object) == release.names.stateful_set,
             "Pod" => release.names.is_broker_pod(objects::name(&object)),
             _ => false,
@@ -44,15 +123,8 @@ pub(crate) fn fetch(
             && let Some(spec) = POD_SPECS.iter().find_map(|path| object.pointer(path))
             && let Ok(pod) = objects::parse::<PodSpec>(spec)
         {
-            applications.push((object_name(&object), pod));
+            applications.push((object, pod));
         }
     }
-
-    let mut readers = Vec::new();
-    for secret in secrets {
-        if let Some((reader, _)) = applications.iter().find(|(_, pod)| pod.uses_secret(secret)) {
-            readers.push((secret.clone(), reader.clone()));
-        }
-    }
-    Ok(readers)
+    Ok(applications)
 }

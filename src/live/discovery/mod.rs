@@ -33,22 +33,12 @@ mod workloads;
 /// # Errors
 /// Neither exists, several releases are possible, or the cluster cannot be read.
 pub(crate) fn load(context: &Context, name: Option<&str>) -> Result<Release> {
-    let search_path = context.search_path();
-    let missing = name.and_then(|name| profile::find(name, None, &search_path).err());
-    let qualified = name.and_then(|name| name.split_once('/')).filter(|(namespace, release)| {
-        namespace.parse::<DnsLabel>().is_ok() && release.parse::<DnsLabel>().is_ok()
-    });
-
-    let means_profile = match &missing {
-        // The name is a path.
-        Some(missing) => missing.searched.is_empty() && qualified.is_none(),
-        None => name.is_some() || !profile::list(&search_path).is_empty(),
-    };
-    if means_profile || context.globals.profile.is_some() {
+    if means_profile(context, name) {
         return context.load(name);
     }
 
-    let (namespace, release) = qualified.unzip();
+    let missing = name.and_then(|name| profile::find(name, None, &context.search_path()).err());
+    let (namespace, release) = name.and_then(split_qualified).unzip();
     let workloads = list_in(context, namespace.or(context.globals.namespace.as_deref()))?;
     let candidates = workloads.named(release.or(name));
     if candidates.is_empty() {
@@ -60,6 +50,28 @@ pub(crate) fn load(context: &Context, name: Option<&str>) -> Result<Release> {
     let workload = choose(context, name, &candidates)?;
     context.set_target_flags(Some(&workload.namespace));
     describe(context, workload)
+}
+
+/// Whether [`load`] would read a profile instead of searching the cluster.
+pub(crate) fn means_profile(context: &Context, name: Option<&str>) -> bool {
+    if context.globals.profile.is_some() {
+        return true;
+    }
+
+    let search_path = context.search_path();
+    let Some(name) = name else { return !profile::list(&search_path).is_empty() };
+    match profile::find(name, None, &search_path) {
+        Ok(_) => true,
+        // The name is a path.
+        Err(missing) => missing.searched.is_empty() && split_qualified(name).is_none(),
+    }
+}
+
+/// Splits `NAMESPACE/RELEASE`.
+fn split_qualified(name: &str) -> Option<(&str, &str)> {
+    name.split_once('/').filter(|(namespace, release)| {
+        namespace.parse::<DnsLabel>().is_ok() && release.parse::<DnsLabel>().is_ok()
+    })
 }
 
 /// For a command that reads again and again: the pod of a Deployment gets a new name when it is

@@ -14,6 +14,7 @@ use super::repository::PASSWORD_VARIABLES;
 use super::volumes::{LONGEST_COPY, RESTART_OF_POD, Volumes};
 use crate::context::Context;
 use crate::engine::{Guard, Step};
+use crate::error::exit_code::ExitCode;
 use crate::kube::kubectl;
 use crate::kube::objects::rabbitmq_cluster::rendered_stateful_set;
 use crate::kube::objects::{Kind, ObjectName};
@@ -198,9 +199,17 @@ fn objects(volumes: &Volumes<'_>) -> [Value; 4] {
     let name = BackupJob::name(&target.release);
     let metadata = json!({"name": name, "labels": target.own_labels()});
 
-    // A further try also starts the broker that a killed one has left stopped.
-    let job =
-        json!({"backoffLimit": 1, "activeDeadlineSeconds": LONGEST_COPY, "template": pod(volumes)});
+    // A second attempt starts the broker that a killed one has left stopped. It is pointless when
+    // the backup is written and an application is missing: it would only restart the brokers again.
+    let applications_missing =
+        json!({"operator": "In", "values": [ExitCode::ApplicationsMissing.code()]});
+    let job = json!({
+        "backoffLimit": 1,
+        "podFailurePolicy": {"rules": [{"action": "FailJob", "onExitCodes": applications_missing}]},
+        "activeDeadlineSeconds": LONGEST_COPY,
+        "template": pod(volumes),
+    });
+
     [
         json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}),
         json!({"apiVersion": RBAC, "kind": "Role", "metadata": metadata, "rules": rules(volumes)}),

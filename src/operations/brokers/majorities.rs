@@ -9,6 +9,7 @@ use anyhow::Result;
 use crate::chart::ResourceNames;
 use crate::context::Context;
 use crate::engine::execution::{Execution, timed_out};
+use crate::engine::roll_call::CheckApplications;
 use crate::engine::{Guard, Step, Task, wait};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
@@ -146,6 +147,9 @@ pub(super) fn wait_until_spare(
     size: u32,
 ) -> Step {
     step.guards.push(guard.clone());
+
+    // This may wait for an answer, so it comes before the checks that have to be fresh.
+    step = step.action(CheckApplications);
 
     // The first wait covers the metadata store and the stream coordinator, which are not queues.
     step.repeat(membership::await_dispensable(size).op(&guard.release.target, pod))

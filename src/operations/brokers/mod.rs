@@ -9,6 +9,7 @@
 //! | a new pod would start without the data | `guards::require_lasting_data`, or the step becomes destructive |
 //! | a new pod refers to a missing object | `guards::ReferenceGuard` |
 //! | a queue would lose its majority | `majorities`, before the plan is shown and before each stop |
+//! | applications don't come back | the engine's roll call, between two stops and at the end |
 //! | Argo CD, Flux or the operator would undo the steps | the engine suspends them, based on each call's [`Effect`](crate::kube::op::Effect) |
 //! | the release is protected | the engine asks for its name at a terminal before any destructive step |
 

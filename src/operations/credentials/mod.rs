@@ -10,6 +10,7 @@ use crate::live::observe::{StateQuery, require_can_rotate};
 use crate::profile::Release;
 
 pub mod adopt;
+pub(crate) mod applications;
 pub(crate) mod bindings;
 pub mod certificate;
 pub mod copies;

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::release_change::{NextRevision, ReleaseChange};
 use super::steps::{recreate_statefulset, replaced_secrets};
-use super::{network_policies, planner, version_check};
+use super::{network_policies, planner};
 use crate::context::Context;
 use crate::definitions::Definitions;
 use crate::diagnosis::drift;
@@ -72,7 +72,6 @@ fn fetch_next_revision(
     // The brokers answer while Helm renders.
     let secrets = &change.credentials.secrets;
     let queries = drift::status_query(profile, definitions)
-        .with(version_check::needed_details(change))
         .with(rabbitmq::queue_report::DETAILS)
         .commands(target, state.running(), &profile.credentials.username, secrets);
     let (preview, replies) = compare_revisions(context, change, queries)?;

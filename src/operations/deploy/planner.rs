@@ -15,6 +15,7 @@ use super::steps::{
 };
 use super::{notes, object_changes, preconditions, rollout, upgrade_path};
 use crate::chart::ChartRef;
+use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::{self, Difference};
 use crate::engine::{Action, Condition, ExpectedHealth, Impact, LocalChange, Plan, Step};
 use crate::error::Failure;
@@ -131,6 +132,7 @@ pub fn install(change: &ReleaseChange<'_>, additions: Additions<'_>) -> Result<D
     }
 
     let mut outline = Plan { notes: notes::notes(change, runs_helm), ..outline(change, warnings) };
+    outline.notes.compatibility = change.compatibility.cloned();
     if let Some(scaling) = &scaling {
         scaling.describe(&mut outline);
     }
@@ -183,6 +185,7 @@ fn warnings(change: &ReleaseChange<'_>) -> Vec<Text> {
 
     let mut warnings = notes::warnings(change);
     warnings.extend(rollout::stream_warning(change));
+    warnings.extend(rollout::hook_warning(change));
     warnings.extend(preconditions::password_warning(change));
     warnings.extend(masked_removal(change));
     warnings.extend(replaced_secrets::warnings(change));
@@ -349,6 +352,11 @@ fn run_helm(change: &ReleaseChange<'_>, values: &Value) -> Result<Step, Failure>
     let mut step = with_chart(Step::new(impact, title, detail).notes(helm_notes(change)), change);
     if let Some(preview) = change.preview() {
         default_queue_type::declare_effects(&mut step, &preview.changes);
+    }
+
+    if let Some(breakage) = change.compatibility.and_then(Compatibility::breakage) {
+        step.effects.push(breakage);
+        step.needs_release_name = Some("this can break applications");
     }
 
     // Helm 4 uses server-side apply. It refuses to change a replica count that kubectl has set,

@@ -14,6 +14,7 @@ use super::steps::definitions::PendingDefinitions;
 use super::steps::{recreate_statefulset, secret_values};
 use super::{
     network_policies, overview, preconditions, prerequisites, references, scaling, upgrade_path,
+    version_check,
 };
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
@@ -84,6 +85,7 @@ pub(crate) fn run_with_prerequisites(
 ) -> Result<ExitCode> {
     let mut next = prepare()?;
     let mut finished = 0;
+    let mut so_far = ExitCode::Success;
     while next.is_prerequisite && !context.globals.dry_run {
         if finished == MAX_PREREQUISITES {
             return Err(stuck_on_prerequisite(&next.plan).into());
@@ -91,19 +93,26 @@ pub(crate) fn run_with_prerequisites(
 
         let exit_code =
             context.run_secondary_plan_with_secrets(&next.plan, &mut next.credentials.secrets)?;
-        if exit_code != ExitCode::Success {
+        if !exit_code.is_done() {
             if let Some(release) = &next.moving {
                 move_volumes::clean_up(context, release);
             }
             return Ok(exit_code);
         }
 
+        if exit_code != ExitCode::Success {
+            so_far = exit_code;
+        }
         finished += 1;
         next = prepare()?;
     }
 
     let plan_again = || Ok(prepare()?.plan);
-    context.run_renewable_plan(&next.plan, &mut next.credentials.secrets, Some(&plan_again))
+    let secrets = &mut next.credentials.secrets;
+    match context.run_renewable_plan(&next.plan, secrets, Some(&plan_again))? {
+        ExitCode::Success => Ok(so_far),
+        exit_code => Ok(exit_code),
+    }
 }
 
 fn stuck_on_prerequisite(plan: &Plan) -> Failure {
@@ -232,6 +241,7 @@ pub(crate) fn plan_change(
         operation: operation.unwrap_or_else(|| DeployCommand::for_state(state, opt_ins)),
         opt_ins,
         next: None,
+        compatibility: None,
         import: None,
         forecast: &[],
         drift: &[],
@@ -256,6 +266,15 @@ pub(crate) fn plan_change(
     require_matching_chart(&change, &preview.objects)?;
     require_new_objects_accepted(context, &change, &preview.objects)?;
     change.next = preview.next.as_ref();
+
+    // A refusal names only its first reason, so the user also gets to see all the others.
+    let compatibility = version_check::fetch_compatibility(context, &change)?;
+    change.compatibility = compatibility.as_ref();
+    if let Some(compatibility) = compatibility.as_ref().filter(|it| it.breakage().is_some())
+        && version_check::refused(&change).is_some()
+    {
+        output::print_status(compatibility.page());
+    }
 
     // Find the risks of the next revision, and the differences of the present one.
     let forecast = find_risks(&change, &preview.objects);

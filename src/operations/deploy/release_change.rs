@@ -7,6 +7,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use crate::definitions::Import;
+use crate::diagnosis::compatibility::Compatibility;
 use crate::diagnosis::drift::Difference;
 use crate::diagnosis::drift::exposure::ExposeInput;
 use crate::diagnosis::finding::Finding;
@@ -41,6 +42,8 @@ pub struct ReleaseChange<'a> {
     /// The next revision and the brokers' answers. `None` if the release does not exist yet, or
     /// before they have been read.
     pub next: Option<&'a NextRevision>,
+    /// `None` unless the version of RabbitMQ changes in a way that matters, and a broker answers.
+    pub compatibility: Option<&'a Compatibility>,
     /// Definitions to import: all of them before the first boot is recorded, and later only what
     /// the brokers lack.
     pub import: Option<&'a Import>,

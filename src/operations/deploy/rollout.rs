@@ -6,12 +6,13 @@ use std::time::Duration;
 use super::release_change::ReleaseChange;
 use super::steps::replaced_secrets::next_stateful_set;
 use super::steps::{distribution, reconfigure};
+use crate::diagnosis::health::stop_safety::StopSafety;
 use crate::live::state::{BrokerPod, ClusterState};
 use crate::operations::brokers::start::{describe_boot, unready};
 use crate::profile::Release;
-use crate::rabbitmq::streams;
+use crate::rabbitmq::{BrokerStatus, streams};
 use crate::system::units::{count, format_duration};
-use crate::text::Text;
+use crate::text::{Text, mqctl, text};
 
 /// The shortest restart of a broker that a plan expects: stop, new pod and boot. 10 to 40 seconds
 /// were seen with small volumes.
@@ -88,6 +89,22 @@ pub(super) fn stream_warning(change: &ReleaseChange<'_>) -> Option<Text> {
     with_streams
         .filter_map(|status| status.version.as_deref())
         .find_map(streams::new_leader_warning)
+}
+
+/// The warning for a rollout in which a preStop hook will wait for a queue that lacks a member.
+pub(super) fn hook_warning(change: &ReleaseChange<'_>) -> Option<Text> {
+    let profile = &change.release.profile;
+    let report = change.statuses().find_map(BrokerStatus::impaired_queues);
+
+    let mut safeties = restarting(change).into_iter().map(|pod| StopSafety::of(pod, report, false));
+    let waiting =
+        safeties.find(|it| matches!(it, StopSafety::QueuesNeedIt { may_recover: true, .. }))?;
+    let reason = waiting.reason().filter(|_| profile.waits_for_quorum_on_stop())?;
+    Some(text![
+        format!("a broker may wait for its whole grace period before it stops, because {reason}; "),
+        "to add the missing members first: ",
+        mqctl!["recover", profile.name]
+    ])
 }
 
 /// The running pods that the change replaces, in the order of the StatefulSet controller.

@@ -10,6 +10,7 @@ use anyhow::Result;
 
 use super::planner;
 use super::release_change::ReleaseChange;
+use crate::engine::roll_call::CheckApplications;
 use crate::engine::{Action, Condition, Plan, Step};
 use crate::error::code::ErrorCode;
 use crate::error::{ErrorKind, Failure};
@@ -40,11 +41,11 @@ pub(crate) fn target_tag(
     state: &ClusterState,
     to: &str,
 ) -> Result<String, Failure> {
-    let Some(series) = parse_series(to) else {
-        let message = format!("`{to}` is not a version of RabbitMQ, such as 4.2");
-        return Err(Failure::before_changes(ErrorKind::Usage, message));
-    };
-    require_path(state, series)?;
+    let series = requested_series(to)?;
+    let newest = ready_tags(state).chain(state.volume_image()).filter_map(Series::parse).max();
+    if let Some(from) = newest {
+        require_path(from, series)?;
+    }
 
     let image = &profile.image;
     let tag = if to == series.to_string() {
@@ -67,17 +68,25 @@ pub(crate) fn target_tag(
     })
 }
 
-/// The series in the value of `--to`, which must begin with a plain version of up to three numbers.
-fn parse_series(to: &str) -> Option<Series> {
-    let series = Series::parse(to)?;
+/// Returns the series in the value of `--to`.
+///
+/// # Errors
+/// The value doesn't begin with a plain version of up to three numbers: exit 64.
+pub(crate) fn requested_series(to: &str) -> Result<Series, Failure> {
     let version = to.split(['-', '@']).next().unwrap_or_default();
-    let is_plain = version.starts_with(&series.to_string()) && version.split('.').count() <= 3;
-    is_plain.then_some(series)
+    let is_plain = |series: &Series| {
+        version.starts_with(&series.to_string()) && version.split('.').count() <= 3
+    };
+
+    Series::parse(to).filter(is_plain).ok_or_else(|| {
+        let message = format!("`{to}` is not a version of RabbitMQ, such as 4.2");
+        Failure::before_changes(ErrorKind::Usage, message)
+    })
 }
 
-fn require_path(state: &ClusterState, to: Series) -> Result<(), Failure> {
-    let newest = ready_tags(state).chain(state.volume_image()).filter_map(Series::parse).max();
-    let Some(from) = newest else { return Ok(()) };
+/// # Errors
+/// RabbitMQ has no upgrade path between these series: exit 78.
+pub(crate) fn require_path(from: Series, to: Series) -> Result<(), Failure> {
     if from == to || !versions::upgrade_path(from, to).is_empty() {
         return Ok(());
     }
@@ -259,7 +268,10 @@ pub(super) fn later_steps(change: &ReleaseChange<'_>) -> Vec<Step> {
     let mut previous = change.release;
     for release in change.later {
         if let Some(from) = Series::parse(&previous.profile.image.tag) {
-            steps.push(enable_flags(change, from));
+            // The flags are the point of no return for the version before.
+            let mut step = enable_flags(change, from);
+            step.actions.insert(0, CheckApplications.into());
+            steps.push(step);
         }
         steps.push(change_image(change, release));
         steps.push(login::log_in(release));
@@ -287,10 +299,12 @@ fn change_image(change: &ReleaseChange<'_>, release: &Release) -> Step {
     let values = Profile::values_for_stdin(&chart_values(profile, change.state));
     let detail = format!("image {tag}; restarts {}", units::count(profile.replicas, "broker"));
 
+    let upgrade = helm::upgrade_install(target, &change.chart, values, profile.timeouts.install);
+
     let step = roll::by_controller(change.state, Step::changes("helm upgrade", detail));
     planner::with_chart(step, change)
         .run(kubectl::apply(target, &[Kind::Secret.named(&names.secret)], secret.manifest()))
-        .run(helm::upgrade_install(target, &change.chart, values, profile.timeouts.install))
+        .run(upgrade.stopping(&names.pods))
         .wait(Condition::AllReady)
         .run(kubectl::note_boot(target, &names.secret, tag))
         .done(format!("all brokers run {tag}"))

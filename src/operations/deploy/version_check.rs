@@ -2,26 +2,24 @@
 
 use std::fmt::Display;
 
-use serde_json::Value;
+use anyhow::Result;
+use strum::VariantArray as _;
 
 use super::release_change::{DeployCommand, ReleaseChange};
 use super::upgrade_path;
 use crate::chart::ChartRef;
+use crate::context::Context;
+use crate::diagnosis::compatibility::{self, Compatibility};
 use crate::error::Failure;
 use crate::error::code::ErrorCode;
+use crate::live::applications::Applications;
 use crate::live::refusals::refusal;
-use crate::rabbitmq::versions::{self, BrokerVersion, Series, UpgradeError};
-use crate::rabbitmq::{BrokerStatus, Detail};
+use crate::rabbitmq::BrokerStatus;
+use crate::rabbitmq::habits::{self, Habit};
+use crate::rabbitmq::versions::{self, BrokerVersion, Series, UpgradeError, Version};
 use crate::system::units::named;
 use crate::text::{Text, mqctl, text};
 
-/// The first series without mirrored classic queues. Source: RabbitMQ 4.0 release notes.
-const ENDS_MIRRORING: Series = Series(4, 0);
-
-/// The first series that refuses to boot while a queue is neither durable nor exclusive, unless its
-/// configuration permits such queues.
-/// Source: RabbitMQ, deprecated feature `transient_nonexcl_queues`.
-const DENIES_TRANSIENT: Series = Series(4, 3);
 const PERMIT_TRANSIENT: &str = "deprecated_features.permit.transient_nonexcl_queues = true";
 
 /// A broker that has booted. The others do not count, because they have not written a newer format
@@ -85,23 +83,37 @@ pub(super) fn refused(change: &ReleaseChange<'_>) -> Option<Failure> {
     }
 }
 
-/// What the brokers must report before this upgrade.
-pub(super) fn needed_details(change: &ReleaseChange<'_>) -> Vec<Detail> {
-    let mut details = Vec::new();
-    if reaches(change, ENDS_MIRRORING) {
-        details.push(Detail::Defined);
-    }
-    if reaches(change, DENIES_TRANSIENT) {
-        details.push(Detail::Transient);
-    }
-    details
-}
+/// Asks the brokers what the new version would break. Returns `None` if the change stays within a
+/// series and ends no habit, or if a broker doesn't answer.
+pub(super) fn fetch_compatibility(
+    context: &Context,
+    change: &ReleaseChange<'_>,
+) -> Result<Option<Compatibility>> {
+    let running = change.statuses().filter(|status| status.running == Some(true));
+    let from = running.filter_map(|status| Version::parse(status.version.as_deref()?)).min();
+    let Some((from, to)) = from.zip(Version::parse(&change.final_profile().image.tag)) else {
+        return Ok(None);
+    };
 
-/// Whether the upgrade begins before this series, and ends in it or later.
-fn reaches(change: &ReleaseChange<'_>, series: Series) -> bool {
-    let from = change.state.volume_image().and_then(Series::parse);
-    let to = Series::parse(&change.final_profile().image.tag);
-    from.is_some_and(|from| from < series) && to.is_some_and(|to| to >= series)
+    let matters = from.0 < to.0 || Habit::VARIANTS.iter().any(|it| it.ends_between(from, to));
+    let is_applied = change.state.volume_image() == Some(&change.final_profile().image.tag);
+    if !matters || is_applied {
+        return Ok(None);
+    }
+
+    let applications = Applications::fetch(context, change.release, &compatibility::QUERY);
+    context.stop_if_interrupted()?;
+    let Some(applications) = applications.ok().filter(|it| it.failed.is_empty()) else {
+        return Ok(None);
+    };
+
+    let releases = [change.release].into_iter().chain(change.later);
+    let tags: Vec<String> = releases.map(|release| release.profile.image.tag.clone()).collect();
+    let mut compatibility = Compatibility::new(change.release, &applications, &tags);
+    if let Some(compatibility) = &mut compatibility {
+        compatibility.is_verbose = context.globals.verbose > 0;
+    }
+    Ok(compatibility)
 }
 
 /// Refuses an installation on the volumes of another series.
@@ -150,9 +162,33 @@ fn refused_version_step(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> O
         return Some(unsupported(change, brokers, &error));
     }
 
-    early_patch(change, brokers)
-        .or_else(|| mirrored_queues(change, brokers))
-        .or_else(|| transient_queues(change, brokers))
+    if let Some(failure) = early_patch(change, brokers).or_else(|| removed_setting(change, brokers))
+    {
+        return Some(failure);
+    }
+
+    // If all brokers run the new series already, there is nothing left to predict.
+    let last = Series::parse(&change.final_profile().image.tag)?;
+    if brokers.iter().all(|broker| broker.series == last) {
+        return None;
+    }
+    let Some(compatibility) = change.compatibility else {
+        let reason = "not every broker reports its queues, policies and clients";
+        return Some(lacks_answer(change, brokers, reason));
+    };
+    mirrored_queues(change, brokers, compatibility)
+        .or_else(|| transient_queues(change, brokers, compatibility))
+}
+
+fn removed_setting(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+    let profile = change.final_profile();
+    let to = Series::parse(&profile.image.tag)?;
+    let lines = profile.broker_settings().lines;
+    let (key, series) =
+        lines.iter().find_map(|(key, value)| Some((key, habits::removal_of(key, value, to)?)))?;
+
+    let reason = format!("RabbitMQ {series} doesn't start with the setting `{key}`");
+    Some(refuse(change, brokers, reason).hint("remove it from the profile"))
 }
 
 /// Refuses to leave a series from a patch release that is too old, whether a broker runs it or
@@ -178,59 +214,37 @@ fn early_patch(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Fai
     Some(refuse(change, brokers, reason).hint(upgrade.comment("first")))
 }
 
-fn mirrored_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+fn mirrored_queues(
+    change: &ReleaseChange<'_>,
+    brokers: &[Broker<'_>],
+    compatibility: &Compatibility,
+) -> Option<Failure> {
+    let policies = &compatibility.change(Habit::Mirroring)?.policies;
+    let ending = Habit::Mirroring.ending();
+
     // An upgrade that has begun must be able to finish.
-    let has_begun = brokers.iter().any(|broker| broker.series >= ENDS_MIRRORING);
-    if !reaches(change, ENDS_MIRRORING) || has_begun {
+    if brokers.iter().any(|broker| broker.series >= ending.since.0) {
         return None;
     }
 
-    let policies =
-        brokers.iter().find_map(|broker| broker.status.defined.as_ref()?["policies"].as_array());
-    let Some(policies) = policies else {
-        let reason = "no broker lists its policies, and RabbitMQ 4 does not mirror queues";
-        return Some(lacks_answer(change, brokers, reason));
-    };
-
-    let mirroring: Vec<String> = policies
-        .iter()
-        .filter(|policy| !policy["definition"]["ha-mode"].is_null())
-        .filter_map(|policy| policy["name"].as_str())
-        .map(|name| format!("`{name}`"))
-        .collect();
-    if mirroring.is_empty() {
-        return None;
-    }
-
+    let mirroring: Vec<String> = policies.iter().map(ToString::to_string).collect();
     let reason = format!(
         "RabbitMQ 4 keeps only one copy of the queues that these policies mirror: {}",
         named(&mirroring)
     );
-    let hint =
-        "use quorum queues where you need copies, then remove the `ha-` keys from the policies";
-    Some(refuse(change, brokers, reason).hint(hint))
+    Some(refuse(change, brokers, reason).hint(ending.advice))
 }
 
-fn transient_queues(change: &ReleaseChange<'_>, brokers: &[Broker<'_>]) -> Option<Failure> {
+/// Source: RabbitMQ, deprecated feature `transient_nonexcl_queues`.
+fn transient_queues(
+    change: &ReleaseChange<'_>,
+    brokers: &[Broker<'_>],
+    compatibility: &Compatibility,
+) -> Option<Failure> {
     let profile = &change.release.profile;
+    let queues = &compatibility.change(Habit::TransientQueue)?.queues;
 
-    // Each chart has its own value for the configuration, so the line may be anywhere.
-    let values = Value::Object(profile.values.clone()).to_string();
-    let is_permitted = values.replace(' ', "").contains(&PERMIT_TRANSIENT.replace(' ', ""));
-    if !reaches(change, DENIES_TRANSIENT) || is_permitted {
-        return None;
-    }
-
-    if brokers.iter().all(|broker| broker.status.transient.is_none()) {
-        let reason = "no broker lists its queues, and RabbitMQ 4.3 refuses transient ones";
-        return Some(lacks_answer(change, brokers, reason));
-    }
-    let queues = brokers
-        .iter()
-        .filter_map(|broker| broker.status.transient.as_ref())
-        .find(|queues| !queues.is_empty())?;
-
-    let queues: Vec<String> = queues.iter().map(|name| format!("`{name}`")).collect();
+    let queues: Vec<String> = queues.iter().map(ToString::to_string).collect();
     let reason = format!(
         "the new brokers may refuse to boot with queues that are neither durable nor exclusive: {}",
         named(&queues)

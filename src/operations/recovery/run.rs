@@ -74,7 +74,7 @@ pub(crate) fn run_recovery(
     let outcome = context.run_plan_with_secrets(&plan, &mut secrets)?;
     remember_outcome(context, outage, selected.strategy, outcome);
 
-    let is_finished = matches!(outcome, ExitCode::Success | ExitCode::PartialFailure);
+    let is_finished = outcome.is_done() || outcome == ExitCode::PartialFailure;
     if !is_finished && !context.globals.dry_run {
         let recover = mqctl!["recover", outage.release.profile.name];
         output::print_status(text!["to finish the recovery: ", recover]);
@@ -126,7 +126,7 @@ fn remember_outcome(context: &Context, outage: &Outage, strategy: Strategy, outc
         ExitCode::TimedOut => {
             Some(TimedOutStrategy { strategy, at: Timestamp(context.now().as_second()) })
         }
-        ExitCode::Success if outage.tried().is_some() && !context.globals.dry_run => None,
+        _ if outcome.is_done() && outage.tried().is_some() && !context.globals.dry_run => None,
         _ => return,
     };
 

@@ -19,6 +19,11 @@ const KEYS: &str = include_str!("known_keys.txt");
 /// The plugins that come with RabbitMQ, one in each line.
 const PLUGINS: &str = include_str!("known_plugins.txt");
 
+/// Whether the plugin comes with RabbitMQ. No version since 3.10 has dropped one.
+pub(crate) fn is_bundled_plugin(name: &str) -> bool {
+    PLUGINS.lines().any(|known| known == name)
+}
+
 /// Why a name in `plugins` is wrong.
 pub(super) fn plugin_mistake(name: &str) -> Option<String> {
     let normalized = name.to_lowercase().replace('-', "_");
@@ -69,7 +74,7 @@ pub(super) fn warnings(file: &RawProfile, image: &Image) -> Vec<Warning> {
     }
 
     for &plugin in &file.plugins {
-        if PLUGINS.lines().all(|known| known != plugin) {
+        if !is_bundled_plugin(plugin) {
             let text =
                 format!("the official image lacks `{plugin}`; use an image that contains it");
             warnings.push(Warning::new("plugins", text));

@@ -25,7 +25,7 @@ pub(crate) mod credentials;
 mod expose;
 mod image;
 mod image_layout;
-mod known_names;
+pub(super) mod known_names;
 mod kubernetes;
 pub(crate) mod placeholders;
 pub(crate) mod raw;

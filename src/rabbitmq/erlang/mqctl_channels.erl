@@ -1,7 +1,7 @@
 %% What each channel of this broker publishes, consumes and holds. The tables are those of `rabbit_core_metrics`.
 -module(mqctl_channels).
 
--export([ids/1, counters/0, flows/3, consumers/0, pending/0]).
+-export([ids/1, counters/0, flows/3, consumers/0, local_consumers/0, pending/0, ask/2]).
 
 
 %% These identify channels or connections within one answer.
@@ -36,15 +36,21 @@ flows(Before, After, Seconds) ->
     mqctl_columns:match(Rows, {{{'$1', '$2', '$3'}, '$4'}, [], [['$1', '$2', '$3', '$4']]}).
 
 
-%% Rows of channel, queue and prefetch. The broker of a classic queue records its consumers, wherever they are connected.
+%% Rows of channel, queue and prefetch.
 -spec consumers() -> [list()].
 consumers() ->
-    Local = [{{{'$1', '$2', '$3'}, '_', '_', '$4', '_', '_', '_'}, [{'=:=', {node, '$2'}, node()}], [{{'$1', '$2', '$3', '$4'}}]}],
-    Replies = erpc:multicall([node() | nodes()], ets, select, [consumer_created, Local], 1000),
-    Consumers = lists:usort(lists:append([ Rows || {ok, Rows} <- Replies ])),
-
-    {Channels, Queues, Prefetches} = lists:unzip3(mqctl_columns:match(Consumers, {{'$1', '$2', '_', '$3'}, [{is_integer, '$3'}], [{{'$2', '$1', '$3'}}]})),
+    {Channels, Queues, Prefetches} = lists:unzip3(mqctl_columns:match(local_consumers(), {{'$1', '$2', '$3', '_'}, [{is_integer, '$3'}], [{{'$2', '$1', '$3'}}]})),
     lists:map(fun erlang:tuple_to_list/1, lists:zip3(ids(Channels), mqctl_text:resource_names(Queues), Prefetches)).
+
+
+%% The queue, channel, prefetch and arguments of each consumer that is connected to this broker. The broker of a classic
+%% queue records its consumers, wherever they are connected.
+-spec local_consumers() -> [{tuple(), pid(), term(), term()}].
+local_consumers() ->
+    Local = [{{{'$1', '$2', '$3'}, '_', '_', '$4', '_', '_', '$5'}, [{'=:=', {node, '$2'}, node()}], [{{{{'$1', '$2', '$3'}}, '$4', '$5'}}]}],
+    Replies = erpc:multicall([node() | nodes()], ets, select, [consumer_created, Local], 1000),
+    Consumers = lists:ukeysort(1, lists:append([ Rows || {ok, Rows} <- Replies ])),
+    mqctl_columns:match(Consumers, {{{'$1', '$2', '_'}, '$3', '$4'}, [], [{{'$1', '$2', '$3', '$4'}}]}).
 
 
 %% The channels with unacknowledged deliveries or an open transaction. If there are many channels, the statistics select
@@ -62,12 +68,20 @@ pending() ->
 
 
 pending_in(Channel) ->
-    Question = {{info, [messages_unacknowledged, messages_uncommitted]}, erlang:monotonic_time(millisecond) + 500},
-    try gen_server2:call(Channel, Question, 500) of
-        {ok, [{_, Unacked}, {_, Uncommitted}]} when Unacked + Uncommitted > 0 ->
+    case ask(Channel, [messages_unacknowledged, messages_uncommitted]) of
+        [{_, Unacked}, {_, Uncommitted}] when Unacked + Uncommitted > 0 ->
             [#{channel => hd(ids([Channel])), held => held(Channel, Unacked), uncommitted => Uncommitted, bytes => bytes(Channel)}];
         _ ->
             []
+    end.
+
+
+%% Returns no facts if the channel doesn't answer within half a second.
+-spec ask(pid(), [atom()]) -> [{atom(), term()}].
+ask(Channel, Keys) ->
+    try gen_server2:call(Channel, {{info, Keys}, erlang:monotonic_time(millisecond) + 500}, 500) of
+        {ok, Facts} -> Facts;
+        _ -> []
     catch
         exit:_ -> []
     end.

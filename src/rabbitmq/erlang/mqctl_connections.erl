@@ -1,7 +1,7 @@
 %% The connections of this broker, of all protocols, grouped by the address and the user of their client.
 -module(mqctl_connections).
 
--export([describe/1, close/1]).
+-export([describe/1, sessions/0, close/1]).
 
 
 %% `Events` come from `rabbit_event_consumer`, and add the connections and channels that have already ended.
@@ -27,8 +27,29 @@ describe(Events) ->
                    || {Host, User} = Client <- maps:keys(maps:merge(OpenByClient, maps:merge(Ended, Refused))),
                       Pids <- [maps:get(Client, OpenByClient, [])] ],
       channels => by_id(Channels),
+      sessions => by_id(sessions()),
       endedChannels => by_id(NewChannels -- Channels)
      }.
+
+
+%% Each session of AMQP 1.0 with its connection. RabbitMQ 3 has channels for them instead.
+-spec sessions() -> [{pid(), pid()}].
+sessions() ->
+    Deadline = erlang:monotonic_time(millisecond) + 3000,
+    [ {Session, Pid}
+      || {Pid, Facts} <- ets:tab2list(connection_created),
+         proplists:get_value(protocol, Facts) =:= {1, 0} andalso erlang:monotonic_time(millisecond) < Deadline,
+         Session <- sessions_of(Pid) ].
+
+
+%% The function has no time limit of its own. Don't call the connection directly: 4.0 lacks this item, and would crash.
+sessions_of(Connection) ->
+    try erpc:call(node(), rabbit_amqp_reader, info, [Connection, [session_pids]], 500) of
+        [{session_pids, Sessions}] when is_list(Sessions) -> Sessions;
+        _ -> []
+    catch
+        _:_ -> []
+    end.
 
 
 %% The row of a connection that was killed stays for up to two minutes.

@@ -212,11 +212,20 @@ join(#{<<"peer">> := PeerName}) ->
         true ->
             ok;
         false ->
+            rabbit:is_running() andalso require_no_messages(),
             ok = rabbit:stop(),
             ok = mqctl_versions:join(Peer)
     end,
     rabbit:is_running() orelse rabbit:start(),
     ok.
+
+
+%% Joining wipes the broker, and clients may have published to it while it ran alone. A queue that doesn't answer may
+%% have messages too.
+require_no_messages() ->
+    IsEmpty = fun(#{ready := 0, unacked := 0}) -> true; (_Counts) -> false end,
+    Filled = [ mqctl_queues:title(Queue) || Queue <- mqctl_queues:shared(), not IsEmpty(mqctl_queues:counts(Queue)) ],
+    Filled =:= [] orelse mqctl_errors:fail("it has accepted messages while it ran alone; consume or purge them first: ~ts", [hd(Filled)]).
 
 
 %% Stops this broker, makes the cluster of `peer` forget it, and renames its data folder. Fails, and the broker runs on, if it

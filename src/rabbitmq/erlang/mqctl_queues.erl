@@ -5,7 +5,7 @@
 -module(mqctl_queues).
 
 -export([list/1, report/2, all/0, shared/0, streams/0, type/1, names/1, title/1, members/1, current/1, declared_size/1, counts/1]).
--export([is_impaired/2, has_opened_files/1, roles/1, settings/1]).
+-export([dependents/0, is_impaired/2, has_opened_files/1, roles/1, settings/1]).
 
 -type queue() :: tuple().
 
@@ -42,6 +42,24 @@ report(Selection, WithCounts) ->
                          || {Broker, #{vhosts := Running}} <- maps:to_list(Processes), Vhost <- Vhosts -- Running ],
       queues => [ describe(Queue, Members, WithCounts) || {Queue, Members} <- Selected ]
      }.
+
+
+%% The queues that can't do without a broker even while all their members run: the number and some names, for each broker.
+-spec dependents() -> [map()].
+dependents() ->
+    Queues = shared(),
+    Column = fun(Function) -> lists:map(fun amqqueue:Function/1, Queues) end,
+    Rows = lists:zip3(Column(get_type), lists:zip3(Column(qnode), Column(get_name), mqctl_versions:mirrors(Queues)), Queues),
+
+    Classic = mqctl_columns:match(Rows, {{rabbit_classic_queue, {'$1', '$2', []}, '_'}, [], [{{{{'$1', true}}, '$2'}}]}),
+    Small = [ {{Broker, false}, amqqueue:get_name(Queue)}
+              || Queue <- mqctl_columns:match(Rows, {{'$1', '_', '$2'}, [{'=/=', '$1', rabbit_classic_queue}], ['$2']}),
+                 Brokers <- [mqctl_versions:member_brokers(Queue)],
+                 length(Brokers) < 3,
+                 Broker <- Brokers ],
+
+    [ #{broker => Broker, isClassic => IsClassic, count => length(Names), names => mqctl_text:resource_names(lists:sublist(Names, 3))}
+      || {{Broker, IsClassic}, Names} <- sofs:to_external(sofs:relation_to_family(sofs:relation(Classic ++ Small))) ].
 
 
 %% The role of each member of one queue.

@@ -80,8 +80,6 @@ fact(defined, _) ->
       users => [ #{name => proplists:get_value(user, Row)} || Row <- rabbit_auth_backend_internal:list_users() ],
       policies => [ policy(maps:from_list(Row)) || Row <- rabbit_policy:list() ]
      };
-fact(transient, _) ->
-    [ mqctl_queues:title(Queue) || Queue <- mqctl_queues:shared(), not amqqueue:is_durable(Queue) ];
 fact(applications, _) ->
     %% Each plugin is an application. `rabbit_plugins:active` would read the folder of every plugin.
     lists:sort([ Application || {Application, _, _} <- application:which_applications() ]);
@@ -96,7 +94,8 @@ fact(largest, #{<<"largest">> := Count}) ->
 fact(activity, _) ->
     mqctl_counters:activity();
 fact(impaired, _) ->
-    mqctl_queues:report(impaired, false);
+    Report = mqctl_queues:report(impaired, false),
+    Report#{dependents => mqctl_errors:or_null(fun() -> mqctl_queues:dependents() end)};
 fact(queueReport, #{up := Up} = Input) ->
     %% The first broker asks all others.
     true = lists:min(Up) =:= node(),

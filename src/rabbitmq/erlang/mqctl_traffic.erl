@@ -72,6 +72,10 @@ part(consumers, _) ->
     mqctl_channels:consumers();
 part(pending, _) ->
     mqctl_channels:pending();
+part(presence, _) ->
+    mqctl_presence:read();
+part(habits, _) ->
+    mqctl_habits:read();
 part(links, _) ->
     mqctl_links:list();
 part(usage, _) ->

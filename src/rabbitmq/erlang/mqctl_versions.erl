@@ -2,7 +2,7 @@
 -module(mqctl_versions).
 
 -export([members/0, members_known_to/1, running_members/0, uses_khepri/0, data_folder/0, forget/2, join/1]).
--export([queues/0, durable_queues/0, member_brokers/1, renew_member_id/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
+-export([queues/0, durable_queues/0, member_brokers/1, mirrors/1, renew_member_id/1, start_queue_process/1, add_voter/3, delete_stream_member/2]).
 -export([can_shrink_raft_cluster/0, register_projections/0, setting_aliases/1]).
 
 
@@ -91,6 +91,15 @@ member_brokers(Queue) ->
     case amqqueue:get_type_state(Queue) of
         #{nodes := Identifiers} when is_map(Identifiers) -> maps:keys(Identifiers);
         #{nodes := Brokers} -> Brokers
+    end.
+
+
+%% For each of these queues, the mirrors that could take over. Only RabbitMQ 3 has any.
+-spec mirrors([tuple()]) -> [term()].
+mirrors(Queues) ->
+    case rabbit_misc:version() of
+        "3." ++ _ -> lists:map(fun amqqueue:get_sync_slave_pids/1, Queues);
+        _ -> lists:duplicate(length(Queues), [])
     end.
 
 

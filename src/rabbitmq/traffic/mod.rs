@@ -12,11 +12,15 @@ use sample::FlowKind;
 
 pub use queue::{Flow, QueueTraffic};
 pub use sample::{
-    Activity, Count, Counter, Link, LinkKind, Part, QueueSelection, Sample, TrafficQuery,
+    Activity, BrokerHabits, Count, Counter, Link, LinkKind, Part, QueueSelection, Sample,
+    TrafficQuery,
 };
 
 mod queue;
 mod sample;
+
+/// Seconds. A steady publisher has published within this time, and does so this often on average.
+const STEADY_INTERVAL: u64 = 15;
 
 #[derive(Debug, Default)]
 pub struct Traffic {
@@ -32,6 +36,10 @@ pub struct Traffic {
     /// The messages that each exchange has dropped, by channel.
     pub unroutable: BTreeMap<QueueName, Vec<(Option<ClientId>, Count)>>,
     pub links: Vec<Link>,
+    /// Only with [`Part::Presence`].
+    pub temporary_queues: BTreeSet<QueueName>,
+    /// One entry for each broker; only with [`Part::Habits`].
+    pub habits: Vec<BrokerHabits>,
 }
 
 /// All connections of one user from one address count as one client.
@@ -69,6 +77,19 @@ pub struct Client {
     pub uncommitted: u64,
     #[serde(skip)]
     pub uncommitted_bytes: u64,
+    #[serde(skip)]
+    pub consumes: BTreeSet<QueueName>,
+    /// The queues that messages from its open channels have reached.
+    #[serde(skip)]
+    pub publishes_to: BTreeSet<QueueName>,
+
+    /// The age of its oldest connection in seconds. The rest of the fields need [`Part::Presence`].
+    #[serde(skip)]
+    pub connected_for: u64,
+    #[serde(skip)]
+    pub has_published: bool,
+    #[serde(skip)]
+    pub publishes_steadily: bool,
 }
 
 impl Traffic {
@@ -83,6 +104,8 @@ impl Traffic {
         for (_, sample) in samples {
             traffic.add_clients(sample);
             traffic.add_flows(sample);
+            traffic.add_presence(sample);
+            traffic.add_habits(sample);
 
             traffic.lacks_statistics |= !sample.has_statistics;
             traffic.links.extend(sample.links.iter().cloned());
@@ -224,11 +247,49 @@ impl Traffic {
                 client.consumers += flow.consumers;
                 client.published_per_second += flow.published.per_second;
                 client.delivered_per_second += flow.delivered.per_second;
+                client.consumes.extend((flow.consumers > 0).then(|| queue.clone()));
+                client.publishes_to.extend(flow.is_publisher().then(|| queue.clone()));
             }
             if let Some(queue) = self.queues.get_mut(queue) {
                 queue.flows.push(flow);
             }
         }
+    }
+
+    fn add_presence(&mut self, sample: &Sample) {
+        let Sample { presence, connections, .. } = sample;
+        let owners = owners(sample);
+        self.temporary_queues.extend(presence.temporary_queues.iter().cloned());
+
+        for (connection, seconds) in &presence.connected_for {
+            let Some(owner) = owners.get(connection) else { continue };
+            let client = self.client(owner);
+            client.connected_for = client.connected_for.max(*seconds);
+        }
+
+        for publisher in &presence.publishers {
+            let Some(owner) = owners.get(&publisher.channel) else { continue };
+            let connection = connections.channels.get(&publisher.channel);
+            let age = connection.and_then(|id| presence.connected_for.get(id)).unwrap_or(&0);
+
+            // A single message is no rhythm, however young its connection is.
+            let is_frequent = publisher.messages > 1 && publisher.messages > age / STEADY_INTERVAL;
+            let client = self.client(owner);
+            client.has_published = true;
+            client.publishes_steadily |= is_frequent && publisher.idle_for < STEADY_INTERVAL;
+        }
+    }
+
+    fn add_habits(&mut self, sample: &Sample) {
+        let Some(mut habits) = sample.habits.clone() else { return };
+        let owners = owners(sample);
+
+        for found in &mut habits.uses {
+            found.client = found.holder.as_ref().and_then(|id| owners.get(id)).copied().cloned();
+        }
+        // The statistics of a connection outlive it for a while.
+        habits.uses.retain(|it| it.holder.is_none() || it.client.is_some() || it.queue.is_some());
+        self.habits.push(habits);
     }
 }
 
@@ -240,7 +301,8 @@ fn owners(sample: &Sample) -> BTreeMap<&String, &ClientId> {
     for group in &connections.clients {
         owners.extend(group.open.iter().chain(&group.ended).map(|id| (id, &group.client)));
     }
-    for (channel, connection) in connections.channels.iter().chain(&connections.ended_channels) {
+    let channels = connections.channels.iter().chain(&connections.ended_channels);
+    for (channel, connection) in channels.chain(&connections.sessions) {
         if let Some(owner) = owners.get(connection).copied() {
             owners.insert(channel, owner);
         }

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::{ClientId, QueueTraffic};
 use crate::rabbitmq::broker::{Call, Function};
+use crate::rabbitmq::habits::Habit;
 use crate::rabbitmq::queues::QueueName;
 
 /// What the brokers are asked.
@@ -45,6 +46,8 @@ pub enum Part {
     Pending,
     Links,
     Usage,
+    Presence,
+    Habits,
 }
 
 impl TrafficQuery<'_> {
@@ -75,6 +78,8 @@ pub struct Sample {
     pub(super) consumers: Vec<(String, QueueName, u64)>,
     pub(super) pending: Vec<Pending>,
     pub(super) links: Vec<Link>,
+    pub(super) presence: Presence,
+    pub(super) habits: Option<BrokerHabits>,
     /// In an alarm: for `memory` and `disk`, the bytes by kind of use.
     pub usage: BTreeMap<String, BTreeMap<String, u64>>,
 }
@@ -142,6 +147,8 @@ pub(super) struct SampledConnections {
     pub(super) clients: Vec<ClientConnections>,
     /// The connection of each open channel.
     pub(super) channels: BTreeMap<String, String>,
+    /// The same for the sessions of AMQP 1.0.
+    pub(super) sessions: BTreeMap<String, String>,
     /// The same for the channels that began and ended during the sample.
     pub(super) ended_channels: BTreeMap<String, String>,
 }
@@ -181,6 +188,53 @@ pub(super) struct Held {
     pub(super) messages: u64,
     pub(super) oldest: u64,
     pub(super) newest: u64,
+}
+
+/// How steadily the clients use a broker. All times are in seconds.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Presence {
+    /// By the id of the connection.
+    pub(super) connected_for: BTreeMap<String, u64>,
+    pub(super) publishers: Vec<Publisher>,
+    /// Those with a consumer that are exclusive, delete themselves or expire.
+    pub(super) temporary_queues: Vec<QueueName>,
+}
+
+/// What one channel has published to one exchange.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Publisher {
+    pub(super) channel: String,
+    pub(super) messages: u64,
+    pub(super) idle_for: u64,
+}
+
+/// What one broker and its clients rely on.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BrokerHabits {
+    pub version: String,
+    pub khepri: bool,
+    /// Stable feature flags that are not enabled.
+    pub flags_off: Vec<String>,
+    /// The enabled plugins, without those that they depend on.
+    pub plugins: Option<Vec<String>>,
+    /// The keys of rabbitmq.conf. A value is empty unless it matters for an upgrade.
+    pub settings: Option<BTreeMap<String, String>>,
+    pub uses: Vec<HabitUse>,
+}
+
+/// One sign of a habit.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+pub struct HabitUse {
+    pub habit: Habit,
+    pub queue: Option<QueueName>,
+    pub policy: Option<QueueName>,
+    /// The id of a connection or a channel.
+    pub(super) holder: Option<String>,
+    #[serde(skip)]
+    pub client: Option<ClientId>,
 }
 
 /// What one broker knows of a shovel or a federation link.

@@ -178,11 +178,16 @@ fn queues(caller: &Caller<'_>) {
     let clients = client.held_while(|| caller.call(Function::ListClients, json!({})));
     assert_eq!(clients, json!([{"user": "user", "vhost": "/"}]));
 
-    let parts = ["connections", "consumers", "pending", "links", "usage"];
+    let parts = ["connections", "consumers", "pending", "links", "usage", "presence", "habits"];
     let query = json!({"milliseconds": 10, "queues": {"named": "quorum"}, "parts": parts});
     let sample = client.held_while(|| caller.call(Function::SampleTraffic, query.clone()));
     assert_eq!(sample["queues"][0]["counts"]["ready"], 5, "{sample}");
     assert_eq!(sample["connections"]["clients"][0]["client"]["user"], "user", "{sample}");
+    assert!(sample["habits"]["settings"]["default_user"].is_string(), "{sample}");
+    assert!(sample["habits"]["plugins"].to_string().contains("rabbitmq_shovel"), "{sample}");
+    let impaired =
+        caller.call(Function::ReadStatus, json!({"username": "user", "details": ["impaired"]}));
+    assert_eq!(impaired["impaired"]["dependents"].as_array().map(Vec::len), Some(2), "{impaired}");
     let stranger = json!({"clients": [{"address": "", "user": "other"}], "reason": "test"});
     assert_eq!(client.held_while(|| caller.call(Function::CloseConnections, stranger.clone())), 0);
 

@@ -14,6 +14,7 @@
 pub(crate) mod advice;
 mod applications;
 pub(crate) mod backup;
+mod drain;
 mod faults;
 mod ledger;
 mod release;
@@ -44,6 +45,7 @@ pub(crate) fn tests() -> Vec<Test> {
 
     let mut tests = applications::tests();
     tests.extend(unmanaged::tests());
+    tests.push(drain::test());
     for (_, rows) in by_setup {
         let idle = Idle::default();
         tests.extend(rows.into_iter().map(|fault| test(fault, Arc::clone(&idle))));

@@ -321,6 +321,7 @@ fn subchart(world: &mut World) {
 
     let values = bitnami_values(world, json!({}));
     install(world, &parent.to_string_lossy(), &json!({"global": values["global"], "bus": values}));
+    crate::applications::forecast::old_celery(world);
     let mut it = Installation::new(world).with_ledger(&["mq-0"]);
 
     it.cure("has no setting `queue_lazy_mode`", |world| {

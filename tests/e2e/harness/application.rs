@@ -1,4 +1,4 @@
-//! Applications in real pods: a Python script that may use pika, run as a Deployment.
+//! Applications in real pods: a script in Python or Ruby, run as a Deployment.
 
 use std::sync::Once;
 use std::time::Duration;
@@ -15,6 +15,7 @@ pub(crate) const IMAGE: &str = "mqctl-client:1";
 #[derive(Clone, Copy)]
 pub(crate) struct Application<'a> {
     pub(crate) name: &'a str,
+    pub(crate) interpreter: &'a str,
     /// The source code.
     pub(crate) script: &'a str,
     pub(crate) args: &'a [&'a str],
@@ -26,7 +27,15 @@ pub(crate) struct Application<'a> {
 
 impl<'a> Application<'a> {
     pub(crate) fn new(name: &'a str, script: &'a str) -> Self {
-        Self { name, script, args: &[], env: &[], replicas: 1, secret: None }
+        Self {
+            name,
+            interpreter: "python3",
+            script,
+            args: &[],
+            env: &[],
+            replicas: 1,
+            secret: None,
+        }
     }
 
     /// Creates the Deployment in a namespace that exists, and waits until all its pods run.
@@ -50,7 +59,7 @@ impl<'a> Application<'a> {
             "apiVersion": "v1",
             "kind": "ConfigMap",
             "metadata": self.metadata(),
-            "data": {"main.py": self.script},
+            "data": {"main": self.script},
         })
     }
 
@@ -67,7 +76,7 @@ impl<'a> Application<'a> {
         let container = json!({
             "name": "application",
             "image": IMAGE,
-            "command": ["python3", "/script/main.py"],
+            "command": [self.interpreter, "/script/main"],
             "args": self.args,
             "env": env,
             "volumeMounts": mounts,

@@ -73,6 +73,7 @@ fn lists_all_codes() {
     METADATA-LOST        a failed upgrade to 4.3 removed the metadata from running brokers
     INCONSISTENT         a broker was reset or replaced, but another one still lists it as a member
     FORCEBOOT-ON         a forced boot is enabled
+    PRE-STOP             a pod stays Terminating while its preStop hook waits
     PROBE-KILL           a probe kills the broker before it has booted
     UPGRADE-LOCK         the lock file of an interrupted schema upgrade prevents each start
     DAMAGED-DATA         a broker cannot read a file on its volume
@@ -378,6 +379,7 @@ fn provoked(code: ErrorCode) -> Option<Transcript> {
         | ErrorCode::MetadataLost
         | ErrorCode::Inconsistent
         | ErrorCode::ForcebootOn
+        | ErrorCode::PreStop
         | ErrorCode::ProbeKill
         | ErrorCode::UpgradeLock
         | ErrorCode::DamagedData

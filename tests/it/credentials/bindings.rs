@@ -255,3 +255,32 @@ fn doctor_tries_the_password_in_the_secret_of_an_application() {
     );
     assert!(run.calls.iter().any(|call| call.stdin.contains("only-in-the-binding")));
 }
+
+#[test]
+fn a_rotation_names_the_workloads_that_read_the_password() {
+    let world = applied(World::installed());
+    for (kind, name, key) in [
+        ("Deployment", "orders", "uri"),
+        ("Deployment", "monitor", "host"),
+        ("CronJob", "report", "password"),
+    ] {
+        let variable =
+            json!({"name": "MQ", "valueFrom": {"secretKeyRef": {"name": "orders-mq", "key": key}}});
+        let template =
+            json!({"template": {"spec": {"containers": [{"name": "app", "env": [variable]}]}}});
+        let spec =
+            if kind == "CronJob" { json!({"jobTemplate": {"spec": template}}) } else { template };
+        let workload =
+            json!({"kind": kind, "metadata": {"name": name, "namespace": "shop"}, "spec": spec});
+        world.object(&format!("{}.{name}", kind.to_lowercase()), &workload);
+    }
+
+    let run = world.run(&ROTATE).assert_exit(0);
+    let warnings: Vec<&str> = run.stderr.lines().filter(|it| it.starts_with("warning")).collect();
+    assert_snapshot!(warnings.join("\n") + "\n" + &run.stdout, @"
+    warning: CronJob shop/report reads Secret `orders-mq`; its next run gets the new password
+    warning: Deployment shop/orders reads Secret `orders-mq`; it has to be restarted to get the new password
+    `orders` has a new password, which its applications need before they reconnect
+    restart Deployment shop/orders: kubectl --context test --namespace shop rollout restart deployment/orders
+    ");
+}

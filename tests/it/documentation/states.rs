@@ -27,6 +27,8 @@ pub fn given(state: &str) -> World {
         "a broker with a classic queue" => recover::replace::whole(),
         "dead letters" => crate::messages::with_dead_letters(),
         "misbehaving applications" => crate::applications::misbehaving(),
+        "a queue that is short of a member" => doctor::drain::on_three_nodes(),
+        "an old release without a profile" => upgrade::compatibility::old_release(),
         "a damaged file" => recover::damaged_files::damaged("quorum-wal"),
         "an interrupted rotation" => interrupted_rotation(),
         "a user with a binding" => credentials::bindings::applied(running()),

@@ -9,6 +9,7 @@ mod lock;
 mod outdated;
 mod planned_calls;
 mod protection;
+mod roll_call;
 mod same_cluster;
 mod unfinished;
 mod waits;

@@ -135,7 +135,6 @@ pub fn broker_status(pod: &str) -> Value {
         "members": members, "up": members, "alarms": [],
         "memory": 310 << 20, "memoryLimit": 1_u64 << 30, "diskFree": 6_600_000_000_u64, "uptime": 187_440,
         "queues": 35, "leaders": 12, "ready": 400, "unacked": 4, "cookie": "COOKIE", "login": "LOGIN",
-        "transient": [],
     })
 }
 

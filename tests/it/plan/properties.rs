@@ -177,6 +177,7 @@ fn planned(
         chart,
         timeout: LIMIT,
         address_timeout: LIMIT,
+        compatibility: None,
         next: None,
         import: None,
         forecast: &[],

@@ -97,9 +97,13 @@ fn prints_the_status_as_json() {
             "version": "4.3.6"
           },
           "message": null,
+          "node": null,
           "pod": "prodmq-0",
           "restarts": 0,
-          "state": "ready"
+          "safeToStop": null,
+          "state": "ready",
+          "stopEffect": null,
+          "zone": null
         }
       ],
       "outdatedRecord": [],

@@ -1,5 +1,6 @@
 //! `mqctl upgrade` and the plan of a change: comparisons, early errors, and the order of steps.
 
+pub mod compatibility;
 pub mod helm_records;
 mod hooks;
 mod imported_release;

@@ -123,10 +123,7 @@ fn takes_all_steps_and_writes_the_profile() {
         ("3.13.7", "4.1.3", "all 4.1.3", "4.1.3"),
     ] {
         let world = running(from);
-        brokers_say(
-            &world,
-            &json!({"version": from, "flagsOff": ["a_flag"], "khepri": false, "defined": {"policies": []}}),
-        );
+        brokers_say(&world, &json!({"version": from, "flagsOff": ["a_flag"], "khepri": false}));
         assert_eq!(steps(&upgrade(&world, to, &[]).assert_exit(0)), expected);
         assert_eq!(version_line(&world), format!("version: {written} # ours\n"));
     }

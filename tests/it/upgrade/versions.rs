@@ -149,7 +149,7 @@ fn accepts_a_supported_version_step() {
 }
 
 pub(super) fn on_mnesia(version: &str, to: &str) -> World {
-    let answer = json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"], "defined": {"policies": []}});
+    let answer = json!({"version": version, "khepri": false, "flagsOff": ["stream_filtering"]});
     let world = from_to(version, to, &answer);
     for name in objects::PODS {
         let mut pod = objects::pod(name, &objects::running(true));
@@ -235,10 +235,13 @@ fn never_rolls_an_interrupted_version_step_back() {
 
 #[test]
 fn rejects_a_version_step_if_policies_or_queues_are_unknown() {
-    for (from, to, list) in [("3.13.7", "4.0.5", "policies"), ("4.2.1", "4.3.6", "queues")] {
-        let answer = json!({"version": from, "khepri": false, "flagsOff": [], "transient": null});
-        let text = refused(&from_to(from, to, &answer).run(&WITH_FLAGS), 78);
-        assert!(text.contains(&format!("no broker lists its {list}")), "{text}");
+    for (from, to) in [("3.13.7", "4.0.5"), ("4.2.1", "4.3.6")] {
+        let world = from_to(from, to, &json!({"version": from, "khepri": false, "flagsOff": []}));
+        world.refuse("kubectl * exec *prodmq-1 *mqctl_traffic:sample*", "out of memory");
+        world.object("traffic.prodmq-0", &json!({"members": ["rabbit@prodmq-1"]}));
+
+        let text = refused(&world.run(&WITH_FLAGS), 78);
+        assert!(text.contains("not every broker reports its queues"), "{text}");
     }
 }
 

@@ -29,8 +29,21 @@ run(Limit) ->
     %% true when no quorum queue, stream or Raft component of this node needs it for its majority.
     Dispensable = fun() -> rabbit_upgrade_preparation:await_online_quorum_plus_one(1000) end,
 
+    %% Whether a queue that needs this broker is short of a member, and so may recover. One that was declared with one or
+    %% two members never will. RabbitMQ 3.10 checks only quorum queues.
+    IsShort = fun(Queue) ->
+                      Arguments = amqqueue:get_arguments(Queue),
+                      Sizes = [ Size || {Key, _, Size} <- Arguments, lists:member(Key, [<<"x-quorum-initial-group-size">>, <<"x-initial-cluster-size">>]) ],
+                      hd(Sizes ++ [application:get_env(rabbit, quorum_cluster_size, 3)]) >= 3
+              end,
+    HasShortQueue = fun() ->
+                            Critical = [ catch Type:list_with_minimum_quorum() || Type <- [rabbit_quorum_queue, rabbit_stream_queue] ],
+                            lists:any(IsShort, lists:append([ Queues || Queues <- Critical, is_list(Queues) ]))
+                    end,
+
     Verdict = fun() ->
                       Members = length(rabbit_nodes:all()),
+                      Running = length(rabbit_nodes:all_running()),
                       Stay = length(Staying()),
                       Majority = Members div 2 + 1,
                       case {Told(), Stay} of
@@ -40,9 +53,13 @@ run(Limit) ->
                           _ ->
                               case Stay >= Majority andalso Dispensable() of
                                   true -> dispensable;
-                                  %% All run: what is critical still (a queue with a single member) stays so.
-                                  false when Stay =:= Members - 1 -> settling;
-                                  false -> critical
+                                  false when Stay < Running - 1 -> others_stop_too;
+                                  false when Running < Members -> critical;
+                                  false ->
+                                      case HasShortQueue() of
+                                          true -> critical;
+                                          false -> settling
+                                      end
                               end
                       end
               end,
@@ -50,6 +67,8 @@ run(Limit) ->
     Wait = fun Wait() ->
                    case {Verdict(), Elapsed()} of
                        {critical, Ms} when Ms < Limit * 1000 -> timer:sleep(500), Wait();
+                       %% Brokers that are deleted together would wait for each other.
+                       {others_stop_too, Ms} when Ms < Limit * 1000, Ms < 60000 -> timer:sleep(500), Wait();
                        {settling, Ms} when Ms < Settled -> timer:sleep(500), Wait();
                        {Reason, Ms} ->
                            logger:notice("pre-stop: ~ts after ~b ms", [Reason, Ms]),

@@ -7,7 +7,7 @@
 {{- include "mqctl-rabbitmq.checks.env" . -}}
 {{- include "mqctl-rabbitmq.checks.tls" . -}}
 {{- include "mqctl-rabbitmq.checks.workload" . -}}
-{{- $needed := add .Values.preStop.limitSeconds 30 -}}
+{{- $needed := add (include "mqctl-rabbitmq.preStopLimit" .) 30 -}}
 {{- if lt (int .Values.terminationGracePeriodSeconds) (int $needed) -}}
 {{- fail (printf "terminationGracePeriodSeconds is %d: it must be at least %d, which is preStop.limitSeconds and 30 s for the broker to stop" (int .Values.terminationGracePeriodSeconds) $needed) -}}
 {{- end -}}

@@ -168,7 +168,7 @@ volumes:
   lifecycle:
     preStop:
       exec:
-        command: [sh, /mqctl/scripts/pre-stop.sh, {{ .Values.preStop.limitSeconds | int | toString | quote }}]
+        command: [sh, /mqctl/scripts/pre-stop.sh, {{ include "mqctl-rabbitmq.preStopLimit" . | quote }}]
   securityContext:
     {{- toYaml .Values.securityContext | nindent 4 }}
   resources:
@@ -265,4 +265,11 @@ volumes:
     secretName: {{ . | quote }}
     defaultMode: 288 # 0440
 {{- end }}
+{{- end }}
+
+{{/* The longest wait of the preStop hook in seconds. The default leaves the broker a fifth of the grace period to stop,
+and at least 30 seconds. */}}
+{{- define "mqctl-rabbitmq.preStopLimit" -}}
+{{- $grace := .Values.terminationGracePeriodSeconds -}}
+{{- dig "limitSeconds" (max 0 (sub $grace (max 30 (div $grace 5)))) .Values.preStop | int -}}
 {{- end }}

@@ -167,7 +167,7 @@ fn resume(
 
         outcome = context.run_secondary_plan_with_secrets(&plan, secrets)?;
         match outcome {
-            ExitCode::Success => output::print_status(restore.result()),
+            done if done.is_done() => output::print_status(restore.result()),
             ExitCode::PartialFailure => {}
             failed => return Ok(failed),
         }

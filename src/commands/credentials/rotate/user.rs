@@ -13,15 +13,16 @@ use crate::engine::{Plan, Step};
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
 use crate::live::credentials::generated_passwords::{GeneratedPasswords, PasswordOrigin};
+use crate::live::credentials::secret_readers::SecretKey;
 use crate::live::observe::permissions::RENEWAL_PERMISSIONS;
 use crate::live::refusals::require_ready_pod;
 use crate::operations::credentials::bindings::Bindings;
 use crate::operations::credentials::bindings::content::{Content, WITH_PASSWORD};
 use crate::operations::credentials::retire_secrets::retire;
-use crate::operations::credentials::{read_to_rotate, user_passwords};
+use crate::operations::credentials::{applications, read_to_rotate, user_passwords};
 use crate::operations::deploy::steps::users as user_steps;
 use crate::profile::Release;
-use crate::rabbitmq::users::{self, ApplicationUser, PasswordSource, Passwords};
+use crate::rabbitmq::users::{self, ApplicationUser, Binding, PasswordSource, Passwords};
 use crate::system::secret::{Secret, SecretKind};
 use crate::text::mqctl;
 
@@ -64,14 +65,22 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
     steps.extend(user_steps::write_changed(slice::from_ref(user), &passwords, Some(&report))?);
     steps.extend(write_binding);
 
-    let next = format!(
-        "`{name}` has a new password; restart applications that read it only at their start"
-    );
-    let plan = Plan {
+    let mut plan = Plan {
         summary: format!("new password for `{name}`; open connections stay open"),
-        next_steps: vec![next.into()],
+        next_steps: vec![
+            format!(
+                "`{name}` has a new password, which its applications need before they reconnect"
+            )
+            .into(),
+        ],
         ..Plan::new("credentials rotate", release, &state, steps)
     };
+
+    let mut places = vec![SecretKey::new(&target.namespace, &release.names.user_passwords, name)];
+    if let Some(Binding { namespace, name: secret }) = &user.binding {
+        places.extend(WITH_PASSWORD.map(|key| SecretKey::new(namespace, secret, key)));
+    }
+    applications::announce(context, &state, name, &places, &mut plan)?;
     context.run_plan(&plan)
 }
 

@@ -13,12 +13,13 @@ use crate::error::code::ErrorCode;
 use crate::error::{self, ErrorKind, Failure};
 use crate::helm::manifest_diff::{ChangeKind, ObjectChange};
 use crate::kube::op::Op;
+use crate::live::credentials::secret_readers::SecretKey;
 use crate::live::preview::render::chart_values;
 use crate::live::{Live, preview};
-use crate::operations::credentials::copies;
+use crate::operations::credentials::{applications, copies};
 use crate::profile::{Profile, Release};
 use crate::system::secret::references::reference;
-use crate::system::secret::{SecretKind, SecretStore};
+use crate::system::secret::{KEYS, SecretKind, SecretStore};
 use crate::text::{Text, mqctl, text};
 use crate::{chart, helm};
 
@@ -98,8 +99,15 @@ fn add_copies(
         Err(error) => return Err(error),
     };
 
+    let own_keys = KEYS.iter().filter(|(_, kind)| *kind == SecretKind::Password);
+    let own = own_keys.map(|(key, _)| (release.names.secret.as_str(), *key));
+    let places: Vec<SecretKey> = own
+        .chain(copies.iter().map(|copy| (copy.secret.as_str(), copy.key.as_str())))
+        .map(|(secret, key)| SecretKey::new(&release.target.namespace, secret, key))
+        .collect();
+
     Dependents { copies, upgrade }.add_to(plan, state, secrets);
-    Ok(())
+    applications::announce(context, state, &release.profile.credentials.username, &places, plan)
 }
 
 /// Returns whether the chart gets this secret in a value, directly or inside a secret value.

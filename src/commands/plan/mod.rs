@@ -7,13 +7,19 @@ use crate::commands::options::upgrade::UpgradeOptions;
 use crate::context::Context;
 use crate::engine::Plan;
 use crate::error::exit_code::ExitCode;
+use crate::live::discovery;
 use crate::text::{Command, mqctl};
 use crate::ui::output;
+
+pub(crate) mod without_profile;
 
 /// Show what install or upgrade would do without changing anything
 ///
 /// Shows what has changed in the profile, the effect on clients and messages, and known risks.
 /// --diff adds the changed objects, and -v shows the steps. The flags are those of `upgrade`.
+///
+/// With --to, it also shows which queues, policies and applications the new version of RabbitMQ
+/// will refuse. That works without a profile too, for any RabbitMQ in the cluster.
 ///
 /// Exit code 78 means that the change is refused, or that it needs a flag that the error names.
 #[derive(Debug, Args)]
@@ -21,6 +27,7 @@ use crate::ui::output;
 Examples:
   mqctl plan prodmq                         show the plan
   mqctl plan prodmq --diff                  also show the changed objects
+  mqctl plan prodmq --to 4.3                see what that version would break
   mqctl plan prodmq --detailed-exitcode     exit with 2 if there are changes")]
 pub struct PlanArgs {
     #[command(flatten)]
@@ -31,6 +38,15 @@ pub struct PlanArgs {
 }
 
 pub(crate) fn run(args: &PlanArgs, context: &Context) -> Result<ExitCode> {
+    let name = args.upgrade.name.as_deref();
+    if let Some(to) = args.upgrade.to.as_ref().filter(|_| !discovery::means_profile(context, name))
+    {
+        return match without_profile::run(context, name, to)? {
+            ExitCode::ChangesFound if !args.detailed_exitcode => Ok(ExitCode::Success),
+            exit_code => Ok(exit_code),
+        };
+    }
+
     let prepared = args.upgrade.prepare(None, context)?;
     let plan = context.check_plan(&prepared.plan, &prepared.credentials.secrets)?;
 

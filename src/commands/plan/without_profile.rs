@@ -1,0 +1,78 @@
+//! `mqctl plan NAME --to VERSION` for a release that another tool deploys.
+
+use anyhow::{Context as _, Result};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::context::Context;
+use crate::diagnosis::compatibility::{self, Compatibility};
+use crate::error::exit_code::ExitCode;
+use crate::kube::target::Target;
+use crate::live::applications::Applications;
+use crate::live::discovery;
+use crate::operations::deploy::upgrade_path;
+use crate::rabbitmq::versions::{self, Series};
+use crate::text::printable::one_line;
+use crate::ui::document::Document;
+use crate::ui::output;
+use crate::ui::page::Page;
+
+/// The result of `plan --to` for a release without a profile.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename = "UpgradeCheck")]
+pub(crate) struct UpgradeCheck<'a> {
+    target: &'a Target,
+    compatibility: &'a Compatibility,
+}
+
+impl Document for UpgradeCheck<'_> {}
+
+/// Returns `ChangesFound` if there is an upgrade to make.
+pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<ExitCode> {
+    let series = upgrade_path::requested_series(to)?;
+    let release = discovery::load(context, name)?;
+    let applications = Applications::fetch(context, &release, &compatibility::QUERY)?;
+
+    // During an upgrade, the path begins with the oldest broker.
+    let brokers = applications.traffic.habits.iter();
+    let running: Vec<Series> = brokers.filter_map(|it| Series::parse(&it.version)).collect();
+    for from in &running {
+        upgrade_path::require_path(*from, series)?;
+    }
+    let from = running.into_iter().min().unwrap_or(series);
+
+    let mut path = versions::upgrade_path(from, series);
+    path.pop();
+    let usual = |series| versions::default_version(series).map(str::to_owned);
+    let mut steps: Vec<String> = path.into_iter().filter_map(usual).collect();
+    steps.push(usual(series).filter(|_| to == series.to_string()).unwrap_or_else(|| to.to_owned()));
+
+    let mut compatibility = Compatibility::new(&release, &applications, &steps)
+        .context("the brokers did not report their version")?;
+    compatibility.is_verbose = context.globals.verbose > 0;
+
+    if context.json() {
+        output::print_json(UpgradeCheck { target: &release.target, compatibility: &compatibility });
+    } else {
+        let version = one_line(&compatibility.path[0]);
+        let chart = release.profile.chart_title();
+        let headline = format!("{}     {chart} · RabbitMQ {version}", release.target.headline());
+
+        let mut page = Page::from(headline);
+        page.blank();
+        page.append(compatibility.page());
+        if from < series {
+            page.blank();
+            page.line(
+                "Make one step at a time with the tool that deploys this release, and enable all \
+                 feature flags after each. No step can be undone.",
+            );
+        }
+        output::print_result(page);
+    }
+
+    Ok(match applications.exit_code() {
+        ExitCode::Success if from < series => ExitCode::ChangesFound,
+        exit_code => exit_code,
+    })
+}

@@ -1,0 +1,342 @@
+//! Predicts what an upgrade of RabbitMQ does to the brokers and their applications.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+use strum::VariantArray as _;
+
+use crate::chart::ChartRef;
+use crate::live::applications::Applications;
+use crate::profile::{Release, is_bundled_plugin};
+use crate::rabbitmq::habits::{self, Ending, Exemption, Habit, Treatment};
+use crate::rabbitmq::queues::QueueName;
+use crate::rabbitmq::traffic::{BrokerHabits, ClientId, Part, QueueSelection, TrafficQuery};
+use crate::rabbitmq::versions::{self, LAST_WITH_MNESIA, Series, UpgradeError, Version};
+use crate::system::units::{count, named};
+use crate::text::printable::one_line;
+use crate::text::{Text, text};
+
+mod page;
+
+/// What [`Compatibility::new`] needs from the brokers.
+pub(crate) const QUERY: TrafficQuery<'_> = TrafficQuery {
+    window: std::time::Duration::ZERO,
+    queues: QueueSelection::None,
+    parts: &[Part::Connections, Part::Consumers, Part::Habits],
+};
+
+/// What stands between a running RabbitMQ and a newer version.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Compatibility {
+    /// The version that runs now, followed by that of each step.
+    pub(crate) path: Vec<String>,
+    /// What keeps the brokers themselves from making these steps.
+    pub(crate) blockers: Vec<Blocker>,
+    /// What the new version refuses or treats differently, of the things that are in use.
+    pub(crate) changes: Vec<Change>,
+    /// What mqctl could not check.
+    pub(crate) unchecked: Vec<String>,
+    /// The page lists every queue instead of the first few.
+    #[serde(skip)]
+    pub(crate) is_verbose: bool,
+}
+
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub(crate) struct Blocker {
+    pub(crate) kind: BlockerKind,
+    pub(crate) message: String,
+    fix: Text,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum BlockerKind {
+    Version,
+    FeatureFlags,
+    Setting,
+    Plugin,
+}
+
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub(crate) struct Change {
+    pub(crate) habit: Habit,
+    pub(crate) treatment: Treatment,
+    message: String,
+    /// The connected applications that are affected.
+    applications: Vec<Application>,
+    pub(crate) queues: BTreeSet<QueueName>,
+    pub(crate) policies: BTreeSet<QueueName>,
+    fix: Text,
+}
+
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+struct Application {
+    /// Such as `Deployment shop/mailer`.
+    name: String,
+    user: String,
+    /// Those of the affected queues that it uses.
+    queues: BTreeSet<QueueName>,
+}
+
+/// The settings and plugins that the upgraded brokers will start with.
+#[derive(Default)]
+struct Configuration {
+    settings: BTreeMap<String, String>,
+    plugins: BTreeSet<String>,
+    /// The text without spaces in which to look for exemptions.
+    source: String,
+}
+
+impl Compatibility {
+    /// `steps` has the version or the image tag of each step. Returns `None` if no broker has
+    /// reported its version.
+    pub(crate) fn new(
+        release: &Release,
+        applications: &Applications,
+        steps: &[String],
+    ) -> Option<Self> {
+        let brokers = &applications.traffic.habits;
+        let oldest = brokers.iter().min_by_key(|broker| Version::parse(&broker.version))?;
+        let (from, to) = (Version::parse(&oldest.version)?, Version::parse(steps.last()?)?);
+        let configuration = Configuration::of(release, brokers);
+
+        let mut blockers = Vec::new();
+        if from.0 < to.0 {
+            // With a profile, the plan itself takes these steps or refuses.
+            if release.profile.discovered.is_some() {
+                blockers.extend(version_blockers(release, applications, oldest, to.0));
+            }
+            blockers.extend(configuration.blockers(to.0));
+        }
+
+        let ending = Habit::VARIANTS.iter().filter(|habit| habit.ends_between(from, to));
+        let changes = ending
+            .filter(|habit| !configuration.exempts(**habit))
+            .filter_map(|habit| Change::find(*habit, applications));
+
+        Some(Self {
+            path: [std::slice::from_ref(&oldest.version), steps].concat(),
+            blockers,
+            changes: changes.collect(),
+            unchecked: unchecked(applications, &configuration, from, to),
+            is_verbose: false,
+        })
+    }
+
+    pub(crate) fn change(&self, habit: Habit) -> Option<&Change> {
+        self.changes.iter().find(|change| change.habit == habit)
+    }
+
+    /// One line that says what the upgrade breaks. `None` if nothing is known to break.
+    pub(crate) fn breakage(&self) -> Option<Text> {
+        let refused = self.changes.iter().filter(|change| change.treatment == Treatment::Refused);
+        let applications = refused.clone().flat_map(|change| &change.applications);
+        let names: BTreeSet<String> = applications.map(|it| it.name.clone()).collect();
+
+        let line = if !names.is_empty() {
+            format!("breaks {}", named(&Vec::from_iter(names)))
+        } else if refused.count() > 0 {
+            "breaks clients that aren't connected right now".to_owned()
+        } else {
+            format!("may break the brokers: {}", self.blockers.first()?.message)
+        };
+        Some(line.into())
+    }
+}
+
+impl Change {
+    fn find(habit: Habit, applications: &Applications) -> Option<Self> {
+        let traffic = &applications.traffic;
+        let all_uses = traffic.habits.iter().flat_map(|broker| &broker.uses);
+        let uses: Vec<_> = all_uses.filter(|it| it.habit == habit).collect();
+        if uses.is_empty() {
+            return None;
+        }
+        let queues: BTreeSet<QueueName> = uses.iter().filter_map(|it| it.queue.clone()).collect();
+
+        // RabbitMQ doesn't record who has declared a queue, so all of its users count.
+        let mut affected: BTreeMap<&ClientId, BTreeSet<QueueName>> = BTreeMap::new();
+        for found in &uses {
+            if let Some(client) = &found.client {
+                affected.entry(client).or_default().extend(found.queue.clone());
+            }
+        }
+        for (id, client) in &traffic.clients {
+            for queue in client.consumes.union(&client.publishes_to) {
+                if queues.contains(queue) {
+                    affected.entry(id).or_default().insert(queue.clone());
+                }
+            }
+        }
+
+        let groups = applications.group(affected.keys().copied()).into_iter();
+        let applications = groups.map(|((name, user), clients)| Application {
+            name: one_line(&name),
+            user: user.to_owned(),
+            queues: clients.iter().flat_map(|client| affected[client].clone()).collect(),
+        });
+
+        let Ending { since, treatment, description, advice, exemption } = habit.ending();
+        let fix = match exemption {
+            // A permitted global prefetch makes quorum queues refuse their consumers.
+            Some(Exemption::Permit(feature)) if treatment == Treatment::Refused => {
+                format!("{advice}; or permit it for now with `{} = true`", permit(feature))
+            }
+            _ => advice.to_owned(),
+        };
+        Some(Self {
+            habit,
+            treatment,
+            message: format!("RabbitMQ {since} {description}"),
+            applications: applications.collect(),
+            policies: uses.iter().filter_map(|it| it.policy.clone()).collect(),
+            queues,
+            fix: fix.into(),
+        })
+    }
+}
+
+impl Configuration {
+    fn of(release: &Release, brokers: &[BrokerHabits]) -> Self {
+        let profile = &release.profile;
+        let mut configuration = Self::default();
+
+        // The built-in chart adds nothing of interest, so its profile tells the whole story.
+        if profile.chart != ChartRef::Builtin || profile.discovered.is_some() {
+            for broker in brokers {
+                configuration.settings.extend(broker.settings.clone().unwrap_or_default());
+                configuration.plugins.extend(broker.plugins.clone().unwrap_or_default());
+            }
+        }
+
+        let requested = profile.broker_settings();
+        configuration.settings.extend(requested.lines);
+        configuration.plugins.extend(requested.plugins);
+
+        // An exemption counts only if the upgrade keeps it. Each chart has its own value for the
+        // configuration, so the line may be anywhere in the profile.
+        configuration.source = if profile.discovered.is_some() {
+            configuration
+                .settings
+                .iter()
+                .map(|(key, value)| {
+                    [
+                        key, "=", value, "
+",
+                    ]
+                    .concat()
+                })
+                .collect()
+        } else {
+            Value::Object(profile.values.clone()).to_string().replace(' ', "")
+        };
+        configuration
+    }
+
+    fn exempts(&self, habit: Habit) -> bool {
+        let line = match habit.ending().exemption {
+            Some(Exemption::Permit(feature)) => format!("{}=true", permit(feature)),
+            Some(Exemption::Setting(key)) => format!("{key}="),
+            None => return false,
+        };
+        self.source.contains(&line)
+    }
+
+    fn blockers(&self, to: Series) -> Vec<Blocker> {
+        let mut blockers = Vec::new();
+        for (key, value) in &self.settings {
+            if let Some(series) = habits::removal_of(key, value, to) {
+                blockers.push(Blocker {
+                    kind: BlockerKind::Setting,
+                    message: format!("RabbitMQ {series} doesn't start with `{}`", one_line(key)),
+                    fix: "remove it from rabbitmq.conf".into(),
+                });
+            }
+        }
+
+        for plugin in self.plugins.iter().filter(|plugin| !is_bundled_plugin(plugin)) {
+            let plugin = one_line(plugin);
+            blockers.push(Blocker {
+                kind: BlockerKind::Plugin,
+                message: format!("the plugin `{plugin}` doesn't come with RabbitMQ {to}"),
+                fix: "disable it, or make sure that each new image has a build of it for its \
+                      version"
+                    .into(),
+            });
+        }
+        blockers
+    }
+}
+
+fn permit(feature: &str) -> String {
+    format!("deprecated_features.permit.{feature}")
+}
+
+/// What a person has to do besides changing the image.
+fn version_blockers(
+    release: &Release,
+    applications: &Applications,
+    oldest: &BrokerHabits,
+    to: Series,
+) -> Vec<Blocker> {
+    let pod = &applications.brokers[0];
+    let enable = |flag| release.target.exec(pod, &["rabbitmqctl", "enable_feature_flag", flag]);
+    let mut blockers = Vec::new();
+    let mut add = |kind, message, fix| blockers.push(Blocker { kind, message, fix });
+
+    if oldest.khepri && Series::parse(&oldest.version) == Some(Series(3, 13)) {
+        let fix = "move the definitions and the messages to a new cluster";
+        add(BlockerKind::Version, UpgradeError::ExperimentalKhepri.to_string(), fix.into());
+    }
+    if versions::is_below_minimum_patch(&oldest.version) {
+        let (series, patch) = versions::MINIMUM_PATCH;
+        let message = format!("the step after {series} needs {series}.{patch} or later");
+        add(BlockerKind::Version, message, "upgrade to that patch release first".into());
+    }
+
+    if !oldest.flags_off.is_empty() {
+        let flags = count(oldest.flags_off.len(), "disabled feature flag");
+        let message = format!("{flags}: {}", one_line(&oldest.flags_off.join(", ")));
+        add(BlockerKind::FeatureFlags, message, enable("all").into());
+    }
+    if to > LAST_WITH_MNESIA && !oldest.khepri {
+        let message = format!("the metadata is in Mnesia, which RabbitMQ {to} can't read");
+        let fix = text![format!("once the brokers run {LAST_WITH_MNESIA}: "), enable("khepri_db")];
+        add(BlockerKind::FeatureFlags, message, fix);
+    }
+    blockers
+}
+
+fn unchecked(
+    applications: &Applications,
+    configuration: &Configuration,
+    from: Version,
+    to: Version,
+) -> Vec<String> {
+    let reaches = |series| from.0 < series && series <= to.0;
+    let mut lines = Vec::new();
+
+    for failed in &applications.failed {
+        lines.push(one_line(&format!("`{}` failed: {}", failed.read, failed.reason)));
+    }
+    let brokers = &applications.traffic.habits;
+    if brokers.iter().any(|broker| broker.settings.is_none() || broker.plugins.is_none()) {
+        lines.push("the settings and plugins, because the brokers didn't report them".to_owned());
+    }
+    if applications.traffic.lacks_statistics {
+        lines.push("publishers, because the brokers collect no statistics".to_owned());
+    }
+
+    lines.push("applications that are idle and have left no queue behind".to_owned());
+    if reaches(Series(4, 0)) {
+        if !configuration.exempts(Habit::LargeMessages) {
+            lines.push("an occasional message above 16 MiB among smaller ones".to_owned());
+        }
+        lines.push("clients that count retries by republishing the `x-death` header".to_owned());
+    }
+    lines.push("advanced.config, the HTTP API, and the content of AMQP 1.0 frames".to_owned());
+    lines
+}

@@ -1,0 +1,129 @@
+//! Rules for a drain of a node that doesn't finish.
+
+use crate::diagnosis::finding::Finding;
+use crate::diagnosis::health::stop_safety::StopSafety;
+use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
+use crate::error::code::ErrorCode;
+use crate::live::nodes::Eviction;
+use crate::live::state::PodState;
+use crate::rabbitmq::queues::ClusterQueues;
+use crate::text::{Text, mqctl, text, with_remark};
+
+/// Seconds. A hook that has nothing to wait for is done sooner.
+const USUAL_HOOK: i64 = 20;
+
+/// Symptom: `kubectl drain` repeats "Cannot evict pod as it would violate the pod's disruption
+/// budget".
+/// Cause: another broker isn't ready, the budget never allows an eviction, or several overlap.
+/// Source: Kubernetes documentation, API-initiated Eviction.
+pub(super) fn blocked_eviction(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let Eviction { pod, node, budgets } =
+        snapshot.evictions.iter().find(|eviction| eviction.pod == broker.name())?;
+    let title = |cause: String| format!("node {node} can't be drained: {cause}");
+
+    let budget = match budgets.as_slice() {
+        [] => return None,
+        [budget] => budget,
+        _ => {
+            let names: Vec<&str> = budgets.iter().map(|budget| budget.name()).collect();
+            let cause = format!("Kubernetes won't evict {pod} while several budgets select it");
+            let delete = snapshot.kubectl(&["delete", "poddisruptionbudget", "NAME"]);
+            let finding = Finding::warning(ErrorCode::PdbDrain, title(cause))
+                .evidence(format!("PodDisruptionBudgets: {}", names.join(", ")))
+                .fix(with_remark(delete, "for all but one of them"));
+            return Some(finding);
+        }
+    };
+
+    // Whether a budget holds back a pod that isn't ready depends on further rules.
+    let status = budget.status;
+    if status.disruptions_allowed > 0 || broker.pod.state != PodState::Ready {
+        return None;
+    }
+
+    let name = budget.name();
+    let cause = format!("the PodDisruptionBudget {name} doesn't allow evicting {pod}");
+    let finding = Finding::warning(ErrorCode::PdbDrain, title(cause)).evidence(format!(
+        "it requires {} of {} pods to stay ready, and {} are ready now",
+        status.desired_healthy, status.expected_pods, status.current_healthy
+    ));
+
+    if status.desired_healthy >= status.expected_pods {
+        const ONE_AT_A_TIME: &str = r#"{"spec":{"maxUnavailable":1,"minAvailable":null}}"#;
+        let patch = snapshot
+            .kubectl(&["patch", "poddisruptionbudget", name, "--type", "merge", "--patch"])
+            .args([ONE_AT_A_TIME]);
+        let finding = finding
+            .fix(with_remark(patch, "change it in the chart's values too"))
+            .risk(cost_of_stop(&stop_safety(snapshot, pod), pod));
+        return Some(finding);
+    }
+
+    let unready = snapshot.brokers_where(|other| other.pod.state != PodState::Ready);
+    let finding = finding
+        .evidence_lines(unready.iter().map(|other| format!("{}: {}", other.name(), other.state())))
+        .fix(wait(snapshot, "the drain goes on once the other brokers are ready"))
+        .risk(format!(
+            "none; if you delete {pod} instead, {}",
+            cost_of_stop(&stop_safety(snapshot, pod), pod)
+        ));
+    Some(finding)
+}
+
+/// Symptom: a pod stays `Terminating` although its broker still runs, and a drain waits for it.
+/// Cause: its preStop hook waits until no queue needs the broker for its majority.
+/// Source: Kubernetes documentation, Container Lifecycle Hooks; rabbitmq/cluster-operator#1519.
+pub(super) fn waiting_hook(snapshot: &Snapshot, broker: &BrokerSnapshot) -> Option<Finding> {
+    let metadata = &broker.pod.object.metadata;
+    broker.container.lifecycle.pre_stop.as_ref()?;
+
+    // The timestamp is the end of the grace period.
+    let left = -snapshot.age(metadata.deletion_timestamp.as_ref()?)?;
+    let waited = metadata.deletion_grace_period_seconds?.saturating_sub(left);
+    if waited < USUAL_HOOK || left <= 0 || !broker.runs() {
+        return None;
+    }
+
+    let pod = broker.name();
+    let safety = stop_safety(snapshot, pod);
+    let title = format!("{pod} doesn't stop, because its preStop hook is waiting");
+    let finding = Finding::warning(ErrorCode::PreStop, title)
+        .evidence(format!("safe to stop: {safety}"))
+        .evidence(format!(
+            "it has waited for {}, and Kubernetes will kill it in {}",
+            duration(waited),
+            duration(left)
+        ));
+
+    // Unlike a forced deletion, this lets the broker write out its data.
+    let stop = snapshot.target.exec(pod, &["rabbitmqctl", "stop"]);
+    let cost = cost_of_stop(&safety, pod);
+    Some(match safety {
+        StopSafety::ClusterNeedsIt | StopSafety::QueuesNeedIt { may_recover: true, .. } => {
+            finding.fix(wait(snapshot, "it stops once the missing members are back")).risk(
+                text!["none; you can end the wait with `", stop, "`, but then ", cost].to_string(),
+            )
+        }
+        _ => finding.fix(stop).risk(cost),
+    })
+}
+
+fn wait(snapshot: &Snapshot, remark: &str) -> Text {
+    with_remark(mqctl!["doctor", snapshot.profile.name, "--wait"], remark)
+}
+
+fn stop_safety(snapshot: &Snapshot, pod: &str) -> StopSafety {
+    let reports = snapshot.running().filter_map(|broker| broker.probe.queues.as_ref());
+    let mut answers = snapshot.running().filter_map(|broker| broker.probe.answer.as_ref());
+    let uses_khepri = answers.any(|answer| answer.khepri == Some(true));
+    StopSafety::of(pod, ClusterQueues::mildest(reports), uses_khepri)
+}
+
+fn cost_of_stop(safety: &StopSafety, pod: &str) -> String {
+    match (safety, safety.reason()) {
+        (StopSafety::OnlyBroker, _) => format!("clients can't connect until {pod} is back"),
+        (_, Some(reason)) => format!("{reason} until {pod} is back"),
+        (StopSafety::Unknown, None) => format!("queues may be unavailable until {pod} is back"),
+        (_, None) => format!("the clients of {pod} have to reconnect"),
+    }
+}

@@ -1,0 +1,167 @@
+//! Compares what each application did before a restart with what it does now.
+//!
+//! An application is a workload, and its members are its pods. mqctl counts the members in each
+//! role, so pods may replace each other or trade queues. Clients without a known pod are told
+//! apart only by their user, because their address may change when they reconnect.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::outcome::{Absence, Attendance, UnattendedQueue};
+use crate::kube::target::Target;
+use crate::live::applications::{Applications, Source, Workload};
+use crate::rabbitmq::queues::QueueName;
+use crate::text::printable::one_line;
+
+/// Seconds. A younger connection may belong to a single request.
+const SETTLED_AFTER: u64 = 3;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Application<'a> {
+    Workload(&'a Workload),
+    User(&'a str),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Role<'a> {
+    Consumer(&'a QueueName),
+    /// Consumes from a temporary queue, whose name may change.
+    Subscriber,
+    Publisher,
+    Connected,
+}
+
+#[derive(Default)]
+struct Member<'a> {
+    connections: usize,
+    /// Everything that it does.
+    roles: BTreeSet<Role<'a>>,
+    /// What it does steadily enough to be expected back.
+    expected: BTreeSet<Role<'a>>,
+}
+
+/// The members by the name of their pod, which is empty without a known pod.
+type Members<'a> = BTreeMap<&'a str, Member<'a>>;
+
+pub(super) fn compare(before: &Applications, now: &Applications, target: &Target) -> Attendance {
+    let present = roster(now);
+    let nobody = Members::new();
+    let mut attendance = Attendance::default();
+
+    for (application, members) in roster(before) {
+        let present = present.get(&application).unwrap_or(&nobody);
+
+        // A pod that has finished or was deleted isn't missed, but one that replaces it is.
+        let (remaining, successors): (Vec<&Member<'_>>, usize) = match application {
+            Application::Workload(workload) => {
+                let remaining = members.iter().filter(|(pod, _)| now.addresses.expects(pod));
+                let successors = now.addresses.new_pods(workload, &before.addresses);
+                (remaining.map(|(_, member)| member).collect(), successors)
+            }
+            Application::User(_) => (members.values().collect(), 0),
+        };
+        let roles: BTreeSet<&Role<'_>> = members.values().flat_map(|it| &it.expected).collect();
+        if roles.is_empty() || remaining.len() + successors == 0 {
+            continue;
+        }
+
+        let is_vacant = |role: &&Role<'_>| {
+            let earlier = members.values().filter(|it| it.expected.contains(role)).count();
+            let stayed = remaining.iter().filter(|it| it.expected.contains(role)).count();
+            let filled = present.values().filter(|it| it.roles.contains(role)).count();
+            filled < earlier.min(stayed + successors)
+        };
+        let vacant: Vec<Role<'_>> = roles.into_iter().filter(is_vacant).copied().collect();
+        attendance.expected += 1;
+        if vacant.is_empty() {
+            continue;
+        }
+
+        let had: usize = remaining.iter().map(|member| member.connections).sum();
+        let has: usize = present.values().map(|member| member.connections).sum();
+        let absence = describe(&application, &vacant, has, now, target);
+        let is_missing = match application {
+            // A client that has all its connections again may just have nothing to send.
+            Application::Workload(_) => vacant.iter().any(|role| match role {
+                Role::Consumer(_) => true,
+                Role::Subscriber | Role::Publisher => has < had.max(1),
+                Role::Connected => false,
+            }),
+            // It may have finished its work, so only the harm counts.
+            Application::User(_) => !absence.unattended_queues.is_empty(),
+        };
+        if is_missing { &mut attendance.missing } else { &mut attendance.unconfirmed }
+            .push(absence);
+    }
+    attendance
+}
+
+fn roster(applications: &Applications) -> BTreeMap<Application<'_>, Members<'_>> {
+    let Applications { traffic, addresses, .. } = applications;
+    let mut roster: BTreeMap<_, Members<'_>> = BTreeMap::new();
+
+    for (id, client) in traffic.clients.iter().filter(|(_, client)| client.connections > 0) {
+        let (application, pod) = match addresses.source(&id.address) {
+            Source::Pod { name, workload } => (Application::Workload(workload), name.as_str()),
+            _ => (Application::User(&id.user), ""),
+        };
+        let member = roster.entry(application).or_default().entry(pod).or_default();
+        member.connections += client.connections;
+
+        let is_settled = client.connected_for >= SETTLED_AFTER;
+        let mut add = |role, is_expected| {
+            member.roles.insert(role);
+            if is_expected {
+                member.expected.insert(role);
+            }
+        };
+
+        add(Role::Connected, is_settled);
+        if client.has_published {
+            add(Role::Publisher, is_settled && client.publishes_steadily);
+        }
+        for queue in &client.consumes {
+            if traffic.temporary_queues.contains(queue) {
+                add(Role::Subscriber, is_settled);
+            } else {
+                add(Role::Consumer(queue), true);
+            }
+        }
+    }
+    roster
+}
+
+fn describe(
+    application: &Application<'_>,
+    vacant: &[Role<'_>],
+    connections: usize,
+    now: &Applications,
+    target: &Target,
+) -> Absence {
+    let queues: Vec<QueueName> = vacant
+        .iter()
+        .filter_map(|role| if let Role::Consumer(queue) = role { Some(*queue) } else { None })
+        .cloned()
+        .collect();
+
+    let is_unattended =
+        |queue: &&QueueName| !now.traffic.clients.values().any(|it| it.consumes.contains(queue));
+    let unattended = queues.iter().filter(is_unattended).map(|queue| UnattendedQueue {
+        queue: queue.clone(),
+        // The brokers leave out the queues that are empty and have no consumer.
+        messages: now.traffic.queues.get(queue).map_or(0, |queue| queue.messages()),
+    });
+
+    let (name, fix) = match application {
+        Application::Workload(workload) => (workload.to_string(), workload.restart(target)),
+        Application::User(user) => (format!("a client of user `{user}` without a known pod"), None),
+    };
+    Absence {
+        name: one_line(&name),
+        connections,
+        unattended_queues: unattended.collect(),
+        stopped_consuming: queues,
+        stopped_subscribing: vacant.contains(&Role::Subscriber),
+        stopped_publishing: vacant.contains(&Role::Publisher),
+        fix,
+    }
+}

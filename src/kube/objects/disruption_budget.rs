@@ -1,0 +1,61 @@
+//! A `PodDisruptionBudget`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Metadata;
+use super::node::Requirement;
+
+/// Only its name and its status are serialized.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct DisruptionBudget {
+    metadata: Name,
+    #[serde(skip_serializing)]
+    spec: BudgetSpec,
+    pub status: BudgetStatus,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+struct Name {
+    name: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct BudgetSpec {
+    /// An empty selector selects every pod of the namespace, and a missing one none.
+    selector: Option<Selector>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Selector {
+    match_labels: BTreeMap<String, String>,
+    match_expressions: Vec<Requirement>,
+}
+
+/// Numbers of pods.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BudgetStatus {
+    pub disruptions_allowed: u32,
+    pub current_healthy: u32,
+    pub desired_healthy: u32,
+    pub expected_pods: u32,
+}
+
+impl DisruptionBudget {
+    pub fn name(&self) -> &str {
+        &self.metadata.name
+    }
+
+    pub(crate) fn selects(&self, pod: &Metadata) -> bool {
+        self.spec.selector.as_ref().is_some_and(|selector| {
+            selector.match_labels.iter().all(|(key, value)| pod.label(key) == Some(value))
+                && selector.match_expressions.iter().all(|it| it.is_met_by(pod))
+        })
+    }
+}

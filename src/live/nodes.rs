@@ -1,0 +1,67 @@
+//! The Kubernetes nodes of the brokers, and what holds up their drain.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::state::BrokerPod;
+use crate::kube::objects::disruption_budget::DisruptionBudget;
+use crate::kube::objects::node::Node;
+use crate::kube::target::Target;
+use crate::kube::{kubectl, objects};
+use crate::system::process::CommandRunner;
+
+/// Returns the nodes of these pods by name. Nodes are cluster-wide, so many users get none.
+pub(crate) fn fetch(
+    tools: &CommandRunner,
+    target: &Target,
+    pods: &[BrokerPod],
+) -> BTreeMap<String, Node> {
+    let names: BTreeSet<String> =
+        pods.iter().filter_map(|pod| Some(format!("node/{}", pod.node.as_ref()?))).collect();
+    if names.is_empty() {
+        return BTreeMap::new();
+    }
+
+    let reply = tools.run(&kubectl::get(target, &Vec::from_iter(names)));
+    let nodes: Vec<Node> =
+        reply.ok().and_then(|reply| objects::read_all(&reply).ok()).unwrap_or_default();
+    nodes.into_iter().map(|node| (node.metadata.name.clone(), node)).collect()
+}
+
+/// A broker's pod on a node that is being drained.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Eviction {
+    pub pod: String,
+    pub node: String,
+    /// The budgets that select the pod.
+    pub budgets: Vec<DisruptionBudget>,
+}
+
+/// Returns the pods that a drain has yet to evict, as far as the user may read nodes and budgets.
+pub(crate) fn fetch_evictions(
+    tools: &CommandRunner,
+    target: &Target,
+    pods: &[BrokerPod],
+) -> Vec<Eviction> {
+    let mut draining = fetch(tools, target, pods);
+    draining.retain(|_, node| node.is_draining());
+    if draining.is_empty() {
+        return Vec::new();
+    }
+
+    let reply = tools.run(&kubectl::list_all(target, "poddisruptionbudgets"));
+    let budgets: Vec<DisruptionBudget> =
+        reply.ok().and_then(|reply| objects::read_all(&reply).ok()).unwrap_or_default();
+
+    let mut evictions = Vec::new();
+    for pod in pods.iter().filter(|pod| pod.object.metadata.deletion_timestamp.is_none()) {
+        let Some(node) = pod.node.clone().filter(|node| draining.contains_key(node)) else {
+            continue;
+        };
+        let selecting = budgets.iter().filter(|budget| budget.selects(&pod.object.metadata));
+        let budgets = selecting.cloned().collect();
+        evictions.push(Eviction { pod: pod.name.clone(), node, budgets });
+    }
+    evictions
+}

@@ -1,0 +1,46 @@
+%% How steadily the clients of this broker use it. That tells which of them should be back soon after a restart.
+-module(mqctl_presence).
+
+-export([read/0]).
+
+
+%% All times are in seconds.
+-spec read() -> map().
+read() ->
+    Now = os:system_time(millisecond),
+    Published = ets:select(channel_exchange_metrics, [{{{'$1', '_'}, '$2', '_', '_', '_', '_'}, [{'>', '$2', 0}], [{{'$1', '$2'}}]}]),
+    Consumed = lists:usort([ Queue || {Queue, _Channel, _Prefetch, _Arguments} <- mqctl_channels:local_consumers() ]),
+    #{
+      connectedFor => maps:from_list([ {id(Pid), seconds_since(connected_at, Facts, Now)} || {Pid, Facts} <- ets:tab2list(connection_created) ]),
+      publishers => [ #{channel => id(Channel), messages => Count, idleFor => idle_for(Channel, Now)} || {Channel, Count} <- Published ],
+      temporaryQueues => mqctl_text:resource_names([ Queue || Queue <- Consumed, is_temporary(Queue) ])
+     }.
+
+
+%% A channel notes the time when it begins to hibernate.
+idle_for(Channel, Now) ->
+    seconds_since(idle_since, lists:append([ Facts || {_, Facts} <- ets:lookup(channel_metrics, Channel) ]), Now).
+
+
+seconds_since(Key, Facts, Now) ->
+    case proplists:get_value(Key, Facts) of
+        Time when is_integer(Time) -> max(Now - Time, 0) div 1000;
+        _ -> 0
+    end.
+
+
+%% Such a queue often gets a new name each time that its client connects.
+is_temporary({resource, _, queue, <<"amq.gen-", _/binary>>}) ->
+    true;
+is_temporary(Name) ->
+    case rabbit_amqqueue:lookup(Name) of
+        {ok, Queue} ->
+            amqqueue:is_auto_delete(Queue) orelse is_pid(amqqueue:get_exclusive_owner(Queue)) orelse
+            lists:keymember(<<"x-expires">>, 1, amqqueue:get_arguments(Queue)) orelse rabbit_policy:get(<<"expires">>, Queue) =/= undefined;
+        _ ->
+            true
+    end.
+
+
+id(Pid) ->
+    hd(mqctl_channels:ids([Pid])).

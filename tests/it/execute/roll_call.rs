@@ -1,0 +1,247 @@
+//! The check of the applications after brokers have restarted.
+
+use insta::assert_snapshot;
+use serde_json::{Value, json};
+
+use crate::cli::prompts::{at_terminal, to_the_end};
+use crate::harness::world::World;
+
+const CLIENTS: &str = "kubectl * exec *prodmq-0 *mqctl_traffic:sample*";
+const PODS: [&str; 2] = ["kubectl *get --raw /api/v1/pods", "kubectl *get pods *--all-namespaces"];
+
+/// The short time limit ends the wait.
+const RESTART: [&str; 5] = ["restart", "prodmq", "--yes", "--timeout", "1s"];
+
+#[derive(Clone, Copy)]
+enum Does {
+    Consume(&'static str),
+    Publish,
+    PublishOnce,
+    Nothing,
+}
+
+/// What a broker says about the clients at the addresses 10.0.0.N.
+fn clients(clients: &[(u8, Does)]) -> Value {
+    let mut sample = json!({
+        "members": ["rabbit@prodmq-0"], "hasStatistics": true,
+        "queues": [{"id": ["/", "emails"], "type": "quorum", "counts": {"ready": 60, "unacked": 0, "consumers": 0}}],
+    });
+    let (mut groups, mut consumers, mut publishers) = (Vec::new(), Vec::new(), Vec::new());
+
+    for (host, does) in clients {
+        let (connection, channel) = (format!("connection{host}"), format!("channel{host}"));
+        let client = json!({"address": format!("10.0.0.{host}"), "user": "shop"});
+        groups.push(
+            json!({"client": client, "open": [connection], "ended": [], "refused": 0, "about": {}}),
+        );
+        sample["connections"]["channels"][&channel] = json!(connection);
+        sample["presence"]["connectedFor"][&connection] = json!(600);
+
+        let publisher = |messages| json!({"channel": channel, "messages": messages, "idleFor": 1});
+        match does {
+            Does::Consume(queue) => consumers.push(json!([channel, ["/", queue], 10])),
+            Does::Publish => publishers.push(publisher(600)),
+            Does::PublishOnce => publishers.push(publisher(1)),
+            Does::Nothing => {}
+        }
+    }
+
+    sample["connections"]["clients"] = json!(groups);
+    sample["consumers"] = json!(consumers);
+    sample["presence"]["publishers"] = json!(publishers);
+    sample
+}
+
+fn pod(host: u8, kind: &str, owner: &str) -> Value {
+    json!({
+        "metadata": {
+            "name": format!("{owner}-{host}"), "namespace": "shop", "labels": {"pod-template-hash": "5d"},
+            "ownerReferences": [{"kind": kind, "name": format!("{owner}-5d")}],
+        },
+        "spec": {"restartPolicy": if kind == "Job" { "Never" } else { "Always" }},
+        "status": {"phase": "Running", "hostIP": "192.168.0.1", "podIPs": [{"ip": format!("10.0.0.{host}")}]},
+    })
+}
+
+fn mailer(host: u8) -> Value {
+    pod(host, "ReplicaSet", "mailer")
+}
+
+/// Both pairs have the state before the restart and after it.
+fn changing(connected: [&[(u8, Does)]; 2], pods: [&[Value]; 2]) -> World {
+    let world = World::installed();
+    world.answer_once(CLIENTS, &clients(connected[0]));
+    world.answer(CLIENTS, &clients(connected[1]));
+
+    let other = pod(99, "StatefulSet", "database");
+    let [before, after] =
+        pods.map(|pods| json!({"items": ([pods, std::slice::from_ref(&other)].concat())}));
+    for pattern in PODS {
+        world.respond_once(pattern, &before.to_string());
+        world.respond(pattern, 0, &after.to_string(), "");
+    }
+    world
+}
+
+#[track_caller]
+fn applications(world: &World, exit_code: i32) -> Value {
+    let run = world.run(&[&RESTART[..], &["-o", "json"]].concat()).assert_exit(exit_code);
+    run.json()["applications"].take()
+}
+
+const EMAILS: Does = Does::Consume("emails");
+
+fn lost_mailer() -> World {
+    let pods = [mailer(1), pod(2, "StatefulSet", "checkout")];
+    changing([&[(1, EMAILS), (2, Does::Publish)], &[(2, Does::Publish)]], [&pods, &pods])
+}
+
+#[test]
+fn names_the_application_its_queue_and_the_fix() {
+    let run = lost_mailer().run(&RESTART).assert_exit(5);
+    assert_snapshot!(run.stderr[run.stderr.rfind("error: ").unwrap()..], @"
+    error: 1 of 2 applications did not come back
+      Deployment shop/mailer hasn't reconnected
+        `emails` has 60 messages waiting, and no consumer
+        fix: kubectl --context test --namespace shop rollout restart deployment/mailer
+    ");
+
+    // A pipeline goes on, and hears of it after the first broker.
+    let first_report = run.stderr.find("did not come back").unwrap();
+    assert!(first_report < run.stderr.find("prodmq-1 restarted").unwrap(), "{run}");
+    assert!(run.stderr.contains("prodmq-0 restarted"), "{run}");
+}
+
+#[test]
+fn asks_before_the_next_broker() {
+    for (answer, exit_code, restarts) in [("n", 1, 1), ("y", 5, 3)] {
+        let world = lost_mailer();
+        let mut session = at_terminal(&world, &["restart", "prodmq", "--timeout", "1s"]);
+        session.exp_string("Continue?").unwrap();
+        session.send_line("y").unwrap();
+
+        let report = session.exp_string("Go on with the next broker?").unwrap();
+        assert!(report.contains("deployment/mailer"), "{report}");
+        session.send_line(answer).unwrap();
+        assert_eq!(to_the_end(session).1, exit_code);
+
+        let deletions =
+            world.calls().into_iter().filter(|call| call.fits("* delete *pod/prodmq-*"));
+        assert_eq!(deletions.count(), restarts);
+    }
+}
+
+#[test]
+fn notices_one_pod_of_several() {
+    let pods = [mailer(1), mailer(2)];
+    let world = changing([&[(1, EMAILS), (2, EMAILS)], &[(2, EMAILS)]], [&pods, &pods]);
+
+    let missing = applications(&world, 5)["missing"][0].take();
+    assert_eq!(missing["stoppedConsuming"][0]["name"], "emails");
+    assert_eq!(missing["unattendedQueues"], json!([]));
+}
+
+#[test]
+fn pods_may_come_go_and_trade_queues() {
+    let bills = Does::Consume("bills");
+    let both = [mailer(1), mailer(2)];
+    for (after, pods) in [
+        (&[(2, bills)][..], &both[1..]),
+        (&[], &[]),
+        (&[(1, bills), (2, EMAILS)], &both),
+        (&[(3, EMAILS), (4, bills)], &[mailer(3), mailer(4)]),
+    ] {
+        let world = changing([&[(1, EMAILS), (2, bills)], after], [&both, pods]);
+        let result = applications(&world, 0);
+        assert_eq!((&result["missing"], &result["unconfirmed"]), (&json!([]), &json!([])));
+    }
+}
+
+#[test]
+fn a_new_pod_has_to_take_over() {
+    let world = changing([&[(1, EMAILS)], &[]], [&[mailer(1)], &[mailer(2)]]);
+    assert_eq!(applications(&world, 5)["missing"][0]["name"], "Deployment shop/mailer");
+}
+
+#[test]
+fn a_job_may_finish_but_not_fail() {
+    let job = pod(1, "Job", "import");
+    let done_beside_sidecar = json!([{"name": "main", "state": {"terminated": {"exitCode": 0}}}]);
+
+    for (field, value, exit_code) in [
+        ("phase", json!("Succeeded"), 0),
+        ("containerStatuses", done_beside_sidecar, 0),
+        ("phase", json!("Failed"), 5),
+    ] {
+        let mut ended = job.clone();
+        ended["status"][field] = value;
+        let world = changing([&[(1, EMAILS)], &[]], [std::slice::from_ref(&job), &[ended]]);
+        assert_eq!(applications(&world, exit_code)["missing"][0]["fix"], Value::Null);
+    }
+}
+
+#[test]
+fn a_job_may_succeed_at_its_second_attempt() {
+    let job = pod(1, "Job", "import");
+    let (mut first, mut second) = (job.clone(), pod(2, "Job", "import"));
+    first["status"]["phase"] = json!("Failed");
+    second["status"]["phase"] = json!("Succeeded");
+
+    applications(&changing([&[(1, EMAILS)], &[]], [&[job], &[first, second]]), 0);
+}
+
+#[test]
+fn says_so_if_it_has_missed_the_clients_of_a_broker() {
+    let world = changing([&[(1, EMAILS)], &[(1, EMAILS)]], [&[mailer(1)], &[mailer(1)]]);
+    world.refuse_times(&CLIENTS.replace("prodmq-0", "prodmq-1"), 1, "out of time");
+    assert!(applications(&world, 0)["unknown"].is_string());
+}
+
+#[test]
+fn only_a_steady_publisher_is_missed() {
+    let pods = [mailer(1)];
+    let after = |before, after| changing([&[(1, before)], after], [&pods, &pods]);
+
+    assert_eq!(
+        applications(&after(Does::Publish, &[]), 5)["missing"][0]["stoppedPublishing"],
+        true
+    );
+    for world in [after(Does::PublishOnce, &[]), after(Does::Publish, &[(1, Does::Nothing)])] {
+        assert_eq!(applications(&world, 0)["unconfirmed"][0]["name"], "Deployment shop/mailer");
+    }
+}
+
+#[test]
+fn a_client_outside_counts_if_it_leaves_a_queue_unattended() {
+    let outside = |before, after| changing([&[(1, before)], after], [&[], &[]]);
+
+    applications(&outside(EMAILS, &[]), 5);
+    applications(&outside(EMAILS, &[(2, EMAILS)]), 0);
+    applications(&outside(Does::Publish, &[]), 0);
+}
+
+#[test]
+fn blames_no_application_if_a_broker_does_not_answer() {
+    let world = lost_mailer();
+    world.answer_once("kubectl * exec *prodmq-1 *mqctl_traffic:sample*", &clients(&[]));
+    world.answer(
+        "kubectl * exec *prodmq-2 *mqctl_traffic:sample*",
+        &json!({"members": ["rabbit@prodmq-1"]}),
+    );
+    world.refuse("kubectl * exec *prodmq-1 *mqctl_traffic:sample*", "out of time");
+
+    assert!(applications(&world, 0)["unknown"].as_str().unwrap().contains("out of time"));
+}
+
+#[test]
+fn a_stop_expects_nobody_back() {
+    let world = World::installed();
+    world.answer_once(CLIENTS, &clients(&[(1, EMAILS)]));
+    for pod in ["prodmq-1", "prodmq-2"] {
+        world.answer_once(&CLIENTS.replace("prodmq-0", pod), &clients(&[]));
+    }
+    world.refuse("*mqctl_traffic:sample*", "pod not found");
+
+    let stop = ["stop", "prodmq", "--confirm", "prodmq", "-o", "json"];
+    assert_eq!(world.run(&stop).assert_exit(0).json()["applications"], Value::Null);
+}
