@@ -1,5 +1,6 @@
 //! A real `kubectl drain` of every node, while clients keep a ledger.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -32,6 +33,8 @@ fn drain_all() {
     let broken = release.under_traffic(&Loss::default(), |release| {
         let world = &release.world;
         let nodes = ["mq-0", "mq-1", "mq-2"].map(|pod| Node::of(world, pod));
+        let names = BTreeSet::from_iter(nodes.iter().map(|node| &node.name));
+        assert_eq!(names.len(), 3, "each broker has a node of its own");
 
         while_a_queue_is_short(world, &nodes[0]);
         while_another_broker_is_away(world, &nodes[1], &nodes[2]);
@@ -44,7 +47,8 @@ fn drain_all() {
 fn while_a_queue_is_short(world: &World, node: &Node<'_>) {
     let status = until_safe(world, [true, true, true]);
     assert_eq!(status["nodes"][0]["node"], node.name, "{status:#}");
-    assert_eq!(status["nodes"][0]["zone"], "zone-of-mq-0", "{status:#}");
+    let labels = world.namespace.object("node", &node.name)["metadata"]["labels"].take();
+    assert_eq!(status["nodes"][0]["zone"].as_str(), Some(labels[ZONE].as_str().expect("a zone")));
 
     eval(world, "mq-1", &format!("ok = ra:stop_server(quorum_queues, {MEMBER})."));
     let status = until_safe(world, [false, true, false]);
@@ -104,7 +108,7 @@ fn until_found(world: &World, code: &str) -> Value {
     found.expect("the finding")
 }
 
-/// The node of a broker. It has a zone until this value is dropped, and is schedulable afterwards.
+/// The node of a broker. It is schedulable again when this value is dropped.
 struct Node<'a> {
     world: &'a World,
     name: String,
@@ -114,9 +118,6 @@ impl<'a> Node<'a> {
     fn of(world: &'a World, pod: &str) -> Self {
         let object = world.namespace.object("pod", pod);
         let name = object["spec"]["nodeName"].as_str().expect("the pod runs").to_owned();
-
-        // This fails if two brokers share the node.
-        world.namespace.kubectl(&["label", "node", &name, &format!("{ZONE}=zone-of-{pod}")]);
         Self { world, name }
     }
 
@@ -134,6 +135,5 @@ impl<'a> Node<'a> {
 impl Drop for Node<'_> {
     fn drop(&mut self) {
         self.uncordon();
-        self.world.namespace.kubectl(&["label", "node", &self.name, &format!("{ZONE}-")]);
     }
 }

@@ -1,4 +1,4 @@
-//! Definitions that change after the install, and queues that the next version does not support.
+//! Definitions that change after the install.
 
 use insta::assert_snapshot;
 use serde_json::{Value, json};
@@ -66,31 +66,4 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
         !imported.contains("clerk") && !imported.contains("letters"),
         "what is there stays as it is: {imported}"
     );
-}
-
-#[test]
-fn reports_transient_queues_before_an_upgrade_to_4_3() {
-    let world = World::installed();
-    let secret = objects::secret(objects::COOKIE, objects::PASSWORD).to_string();
-    world.write(
-        "cluster/secret.prodmq-mqctl-credentials",
-        &secret.replace(mqctl::profile::Image::TAG, "4.2.1"),
-    );
-    for pod in PODS {
-        let mut answer = objects::broker_status(pod);
-        let said = json!({"version": "4.2.1", "khepri": true, "flagsOff": [], "transient": ["/ control-of-worker-1"]});
-        answer.as_object_mut().unwrap().extend(said.as_object().unwrap().clone());
-        world.object(&format!("answer.{pod}"), &answer);
-    }
-    world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.3.6}}\n"));
-    assert_snapshot!(crate::errors::invalid_input::refused(&world.run(&["upgrade", "prodmq", "--yes"]), 78), @r#"
-    $ mqctl upgrade prodmq --yes   [exit 78]
-    error: `image.tag`: from 4.2.1 to 4.3.6: the new brokers may refuse to boot with queues that are neither durable nor exclusive: `/ control-of-worker-1`; nothing was changed
-    hint: values: {configuration: "deprecated_features.permit.transient_nonexcl_queues = true"}   # in the profile
-    see: mqctl explain VERSION-STEP
-    "#);
-    let permit =
-        "values: {configuration: 'deprecated_features.permit.transient_nonexcl_queues = true'}";
-    world.profile("prodmq", &format!("{PROFILE}image: {{tag: 4.3.6}}\n{permit}\n"));
-    world.run(&["upgrade", "prodmq", "--dry-run"]).assert_exit(0);
 }

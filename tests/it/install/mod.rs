@@ -223,6 +223,13 @@ fn prints_the_report_as_json() {
       "exitCode": 0,
       "failed": null,
       "kind": "Report",
+      "nextSteps": [
+        "prodmq is ready.   mqctl status prodmq",
+        "  inside the cluster   amqp://user@prodmq.rabbitmq.svc:5672",
+        "  from this computer   mqctl connect prodmq",
+        "  from outside         mqctl expose prodmq",
+        "  password             mqctl credentials show prodmq --reveal"
+      ],
       "notReached": [],
       "outcome": "Success",
       "target": {

@@ -72,7 +72,7 @@ fn writes_the_version_to_a_profile_that_inherits_everything() {
 fn shows_all_steps_from_3_10_as_one_plan() {
     let world = with_next_image("3.10.8", "3.11.28");
     let run = upgrade(&world, "4.3", &["--dry-run"]).assert_exit(0);
-    assert_snapshot!(run.stdout, @r"
+    assert_snapshot!(run.stdout, @"
     test / rabbitmq / prodmq     builtin 1.1.0 · RabbitMQ 4.3.6-management · 3 brokers · 8Gi default class
     summary: image 3.10.8-management -> 3.11.28-management; 3 restarts, about 1m30s; then 3.12.14-management with 3 restarts; then 3.13.7-management with 3 restarts; then 4.2.5-management with 3 restarts; then 4.3.6-management with 3 restarts
 
@@ -99,6 +99,14 @@ fn shows_all_steps_from_3_10_as_one_plan() {
      18  reads     login as user                    also checks members, alarms and Erlang cookie of each broker
      19  reads     compare with profile             version, settings, plugins, volume size and address
 
+      Path: 3.10.8 → 3.11.28-management → 3.12.14-management → 3.13.7-management → 4.2.5-management → 4.3.6-management
+
+      No application is known to break.
+      Not checked
+        applications that are idle and have left no queue behind
+        an occasional message above 16 MiB among smaller ones
+        clients that count retries by republishing the `x-death` header
+        advanced.config, the HTTP API, and the content of AMQP 1.0 frames
     warning: RabbitMQ does not support a downgrade, so these volumes cannot go back to 3.10.8-management
     warning: only a backup can undo this; make one first: mqctl backup create prodmq --repository backups
     ");
