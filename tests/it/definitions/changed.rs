@@ -4,7 +4,6 @@ use insta::assert_snapshot;
 use serde_json::{Value, json};
 
 use crate::definitions::imported;
-use crate::harness::objects::{self, PODS};
 use crate::harness::world::{PROFILE, World};
 
 const HASH: &str = "AQIDBENfDlUEy57NkRJitccUlRrNqUkZilROOL3xpJdEUTcO";
