@@ -5,7 +5,7 @@ protected: true                   # a purge needs the release name, typed at a t
 version: 4.3.6                    # stays the same if a newer mqctl has another default
 replicas: 3
 resources:
-  requests: {cpu: 2000m, memory: 4Gi}
+  requests: {cpu: 2000m}
   limits: {memory: 4Gi}
 storage:
   size: 50Gi

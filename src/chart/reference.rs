@@ -108,6 +108,14 @@ impl ChartLocation {
         })
     }
 
+    /// The latest version of this public chart that mqctl was tested with.
+    pub(crate) fn tested_version(&self) -> Option<&'static str> {
+        let Self::Remote(reference) = self else { return None };
+        let repository = reference.strip_suffix(CHART)?.strip_suffix('/')?.rsplit('/').next()?;
+        let family = ChartFamily::detect_from_repository(repository, Version::first_of(u64::MAX))?;
+        Some(family.table().newest_checked)
+    }
+
     pub(crate) fn is_remote(&self) -> bool {
         matches!(self, Self::Remote(_))
     }

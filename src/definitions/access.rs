@@ -8,6 +8,7 @@ use super::diff::tags;
 use super::{DefinitionsDocument, KINDS, Kind};
 use crate::rabbitmq::connections::may_restrict;
 
+pub(super) const VHOSTS: &Kind = &KINDS[0];
 const PATTERNS: [&str; 3] = ["configure", "write", "read"];
 
 impl Kind {
@@ -43,6 +44,24 @@ pub(super) fn lines(
         }
     }
     lines
+}
+
+/// Returns a line for each new virtual host to which the import admits the administrator, although
+/// the file doesn't say so.
+pub(super) fn admissions(
+    document: &DefinitionsDocument,
+    administrator: Option<&str>,
+    is_new: impl Fn(&Value) -> bool,
+) -> Vec<String> {
+    let Some(administrator) = administrator else { return Vec::new() };
+    let permissions = document.entries("permissions").filter(|it| it["user"] == administrator);
+    let settled: Vec<Value> = permissions.map(|permission| permission["vhost"].clone()).collect();
+
+    document
+        .entries("vhosts")
+        .filter(|vhost| is_new(vhost) && !settled.contains(&vhost["name"]))
+        .map(|vhost| format!("+ full access for `{administrator}` to {}", VHOSTS.describe(&vhost)))
+        .collect()
 }
 
 /// Returns the name of the user that an entry is about.

@@ -152,10 +152,13 @@ impl CheckedDefinitions {
             return Err(failure);
         }
 
+        let mut access = access::lines(&self.content.document, '+', |_, _| true);
+        access.extend(self.admissions(|vhost| vhost["name"] != "/"));
+
         Ok(Import {
             warnings: self.warnings(),
             summary: self.content.summary(),
-            access: access::lines(&self.content.document, '+', |_, _| true),
+            access,
             left_out: self.content.left_out,
             definitions: self.definitions,
             harm: None,
@@ -179,13 +182,20 @@ impl CheckedDefinitions {
             self.definitions.only = Some(Arc::new(names));
         }
 
+        let mut access = diff.access().to_vec();
+        access.extend(self.admissions(|vhost| diff.adds(&access::VHOSTS.describe(vhost))));
+
         Ok(Some(Import {
-            access: diff.access().to_vec(),
+            access,
             harm: diff.harm(),
             diff: Some(diff),
             left_out: LeftOut::default(),
             ..self.import()?
         }))
+    }
+
+    fn admissions(&self, is_new: impl Fn(&Value) -> bool) -> Vec<String> {
+        access::admissions(&self.content.document, self.definitions.administrator(), is_new)
     }
 
     /// Returns the first import into volumes that have data, while no broker can report its queues.

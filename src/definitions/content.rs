@@ -150,6 +150,11 @@ impl DefinitionsFile {
         }
     }
 
+    /// The user who gets access to new virtual hosts. A migration copies the permissions exactly.
+    pub(crate) fn administrator(&self) -> Option<&str> {
+        (!self.purpose.is_migration()).then_some(self.excluded_user.as_str())
+    }
+
     /// Returns `None` if the profile names no definitions file.
     pub(crate) fn from_profile(profile: &Profile) -> Option<Self> {
         Some(Self::new(profile.definitions.clone()?, profile))

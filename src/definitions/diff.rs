@@ -170,6 +170,10 @@ impl DefinitionsDiff {
         &self.access
     }
 
+    pub(super) fn adds(&self, object: &str) -> bool {
+        self.added.iter().any(|change| change.object == object)
+    }
+
     pub(crate) fn adds_queues(&self) -> bool {
         self.added.iter().any(|change| change.list == "queues")
     }

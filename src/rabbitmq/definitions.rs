@@ -63,9 +63,11 @@ pub(crate) fn exported_json(reply: &CommandOutput) -> Result<&str, Failure> {
     Err(failure)
 }
 
-/// The source provides the definitions as JSON. A failure contains RabbitMQ's own reason.
-pub fn import(definitions: impl StdinSource + 'static) -> Call {
-    with_definitions(Function::ImportDefinitions, definitions)
+/// The source provides the definitions as JSON. `administrator` gets full access to each new virtual
+/// host for which they give it no permissions. A failure contains RabbitMQ's own reason.
+pub fn import(definitions: impl StdinSource + 'static, administrator: Option<&str>) -> Call {
+    let call = Function::ImportDefinitions.with(json!({"administrator": administrator}));
+    with_definitions(call, definitions)
 }
 
 /// The entry at which an import fails.
@@ -80,12 +82,12 @@ pub(crate) struct RefusedEntry {
 
 /// Repeats a refused import in parts.
 pub(crate) fn find_refused(definitions: impl StdinSource + 'static) -> Call<Option<RefusedEntry>> {
-    with_definitions(Function::FindRefusedDefinition, definitions)
+    with_definitions(Function::FindRefusedDefinition.without_input(), definitions)
 }
 
-fn with_definitions<T>(function: Function, definitions: impl StdinSource + 'static) -> Call<T> {
+fn with_definitions<T>(call: Call<T>, definitions: impl StdinSource + 'static) -> Call<T> {
     let source = StdinPart::Source(Arc::new(definitions));
-    function.without_input().within(LIMIT).hiding("definitions", source)
+    call.within(LIMIT).hiding("definitions", source)
 }
 
 /// Deletes the entries, last one first. Fails at a queue with messages or consumers and at an entry

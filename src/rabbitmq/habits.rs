@@ -70,7 +70,6 @@ pub enum Exemption {
 }
 
 impl Habit {
-    #[expect(clippy::too_many_lines, reason = "it's a table")]
     pub fn ending(self) -> Ending {
         use Exemption::{Permit, Setting};
         use Treatment::{Changed, Refused};

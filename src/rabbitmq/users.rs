@@ -205,21 +205,22 @@ impl StdinSource for Passwords {
 
 /// Asks about these users, and changes nothing.
 pub(crate) fn query(users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Call<UserReport> {
-    with_users(Function::ReadUsers, users, passwords)
+    with_passwords(Function::ReadUsers.with(json!({"users": users})), passwords)
 }
 
-/// Creates or changes these users, and creates their virtual hosts. That worked unless the report
-/// has a problem.
-pub(crate) fn write(users: &[ApplicationUser], passwords: &Arc<Passwords>) -> Call<UserReport> {
-    with_users(Function::WriteUsers, users, passwords).within(CHANGE_LIMIT)
-}
-
-fn with_users(
-    function: Function,
+/// Creates or changes these users, and creates their virtual hosts with full access for
+/// `administrator`. That worked unless the report has a problem.
+pub(crate) fn write(
     users: &[ApplicationUser],
     passwords: &Arc<Passwords>,
+    administrator: &str,
 ) -> Call<UserReport> {
-    let call = function.with(json!({"users": users, "owner": owner_tag(&passwords.target)}));
+    let owner = owner_tag(&passwords.target);
+    let input = json!({"users": users, "owner": owner, "administrator": administrator});
+    with_passwords(Function::WriteUsers.with(input), passwords).within(CHANGE_LIMIT)
+}
+
+fn with_passwords(call: Call<UserReport>, passwords: &Arc<Passwords>) -> Call<UserReport> {
     call.hiding("passwords", StdinPart::Source(passwords.clone()))
 }
 

@@ -24,6 +24,9 @@ const STEPS: [(Series, Series); 12] = [
     (Series(4, 2), Series(4, 3)),
 ];
 
+/// The oldest series that mqctl was tested with.
+pub const OLDEST_TESTED: Series = Series(3, 10);
+
 /// The newest series that mqctl was tested with.
 pub const NEWEST: Series = Series(4, 3);
 

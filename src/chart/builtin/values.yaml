@@ -33,9 +33,9 @@ clusterDomain: cluster.local
 nodeNames: ""
 
 resources:
+  # Without `memory` here, the request equals the limit, so a busy broker isn't the first to be evicted.
   requests:
     cpu: 100m
-    memory: 512Mi
   # The broker is told 80 % of the memory limit and blocks publishers at 60 % of that.
   # The write-ahead log of quorum queues gets a sixteenth of the limit, at most 512 MiB.
   # No CPU limit: a throttled node misses its neighbours' ticks.
@@ -82,6 +82,7 @@ nodeSelector: {}
 tolerations: []
 # {} prefers a node of its own for each pod; anything else replaces that.
 affinity: {}
+# [] spreads the pods over zones where that is possible; anything else replaces that.
 topologySpreadConstraints: []
 priorityClassName: ""
 

@@ -43,7 +43,6 @@ pub(crate) struct FamilySpec {
     pub(crate) known: VersionRange,
     /// The source of all facts without a range of versions. The test chart that imitates the family
     /// has this version too.
-    #[cfg_attr(not(test), expect(dead_code, reason = "tests compare the table with this version"))]
     pub(crate) newest_checked: &'static str,
     /// Why older versions are refused: the end of a sentence that begins with "older versions".
     pub(crate) older: &'static str,

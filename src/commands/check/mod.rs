@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
+use serde_json::Value;
 
 use crate::chart::lookup::LookupPolicy;
 use crate::context::Context;
@@ -24,10 +25,11 @@ use crate::profile::{self, Release, draft};
 use crate::text::{Text, mqctl, text};
 use crate::ui::output;
 use page::Status::{Failed, Passed, Skipped, Unknown};
-use page::{CheckOutcome, CheckReport};
+use page::{CheckOutcome, CheckReport, Checks};
 
 pub(crate) mod files;
 pub(crate) mod page;
+mod production;
 
 /// Check the profile, tools, permissions and storage
 ///
@@ -38,6 +40,8 @@ pub(crate) mod page;
 /// The API server then checks the objects of the chart in a dry run, which changes nothing. The
 /// Secrets, ConfigMaps and other objects that the pods refer to must exist. Without a profile,
 /// mqctl checks the default settings. It does not check free capacity or image pulls.
+///
+/// It also lists what the profile lacks for production. That doesn't affect the exit code.
 ///
 /// Exit code 0 means passed, 1 failed, 65 an invalid profile, and 69 that not everything could be
 /// checked.
@@ -85,10 +89,16 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
         return Err(failure.into());
     }
 
+    let (checks, objects) = run_checks(context, &release)?;
     let report = CheckReport {
         target: &release.target,
         profile: has_profile.then_some(release.profile.name.as_str()),
-        checks: run_checks(context, &release)?,
+        checks,
+        production_gaps: if has_profile {
+            production::gaps(&release, &objects)
+        } else {
+            Vec::new()
+        },
     };
     context.stop_if_interrupted()?;
 
@@ -100,42 +110,49 @@ pub(crate) fn run(args: &CheckArgs, context: &Context) -> Result<ExitCode> {
     Ok(report.exit_code())
 }
 
-fn run_checks(context: &Context, release: &Release) -> Result<Vec<(&'static str, CheckOutcome)>> {
+/// Returns the outcomes, and the objects of the profile if the checks got as far as rendering them.
+fn run_checks(context: &Context, release: &Release) -> Result<(Checks, Vec<Value>)> {
     if let Err(error) = context.require_tools() {
-        return Ok(without_cluster(CheckOutcome::from_error(Failed, &error)));
+        return Ok((without_cluster(CheckOutcome::from_error(Failed, &error)), Vec::new()));
     }
 
     let options = install_options::fetch(&context.tools, &release.target);
     if !options.complete {
-        return Ok(without_cluster(check_tools(&options)));
+        return Ok((without_cluster(check_tools(&options)), Vec::new()));
     }
 
     let query = StateQuery::new(release, &[]);
     let (namespace, state) = match Live::observe(&context.tools, &query) {
         Ok(state) => (check_namespace(release, &state), state.into_state()),
         Err(error) if error::error_code_of(&error) == Some(ErrorCode::Operator) => {
-            return Ok(vec![
+            let checks = vec![
                 ("tools", check_tools(&options)),
                 ("operator", CheckOutcome::from_error(Failed, &error)),
                 ("storage", check_storage(release, &options)),
-            ]);
+            ];
+            return Ok((checks, Vec::new()));
         }
         Err(error) => (CheckOutcome::from_error(Unknown, &error), ClusterState::default()),
     };
     context.stop_if_interrupted()?;
 
     let rendered = profile_objects::render_objects(context, release, &state)?;
-    Ok(vec![
+    let checks = vec![
         ("tools", check_tools(&options)),
         ("namespace", namespace),
         ("permissions", check_permissions(context, release, state.namespace)?),
         ("storage", check_storage(release, &options)),
         ("admission", check_admission(context, release, &state, &rendered)?),
         ("references", check_references(context, release, &rendered)),
-    ])
+    ];
+
+    match rendered {
+        ObjectSource::ByHelm(objects) => Ok((checks, objects)),
+        _ => Ok((checks, Vec::new())),
+    }
 }
 
-fn without_cluster(tools: CheckOutcome) -> Vec<(&'static str, CheckOutcome)> {
+fn without_cluster(tools: CheckOutcome) -> Checks {
     let mut checks = vec![("tools", tools)];
     for name in ["namespace", "permissions", "storage", "admission", "references"] {
         checks.push((

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use strum::Display;
 
+use super::production::Gap;
 use crate::error;
 use crate::error::exit_code::ExitCode;
 use crate::kube::target::Target;
@@ -15,22 +16,28 @@ use crate::ui::page::Page;
 const NAME_WIDTH: usize = 14;
 const STATUS_WIDTH: usize = 10;
 
+/// The outcome of each check, with its name.
+pub(super) type Checks = Vec<(&'static str, CheckOutcome)>;
+
 pub(super) struct CheckReport<'a> {
     pub(super) target: &'a Target,
     /// `None` if mqctl has checked the default settings.
     pub(super) profile: Option<&'a str>,
-    pub(super) checks: Vec<(&'static str, CheckOutcome)>,
+    pub(super) checks: Checks,
+    pub(super) production_gaps: Vec<Gap>,
 }
 
 /// The result of `check`.
 #[derive(Serialize, JsonSchema)]
-#[serde(rename = "Check")]
+#[serde(rename = "Check", rename_all = "camelCase")]
 pub(crate) struct CheckDocument<'a> {
     context: Option<&'a str>,
     namespace: &'a str,
     /// `None` if the default settings were checked.
     profile: Option<&'a str>,
     checks: Vec<NamedCheck<'a>>,
+    /// They don't affect the verdict.
+    production_gaps: &'a [Gap],
     verdict: Status,
 }
 
@@ -83,6 +90,16 @@ impl CheckReport<'_> {
             }
         }
 
+        // Advice would distract from a failure.
+        if self.verdict() <= Status::Passed && !self.production_gaps.is_empty() {
+            page.blank();
+            page.line("Before you use this profile in production:");
+            for gap in &self.production_gaps {
+                page.fact("  - ", &gap.message);
+                page.fact(text!["    ", Style::Label.text("fix:"), " "], &gap.fix);
+            }
+        }
+
         page.blank();
         page.line(self.last_line());
         page
@@ -98,6 +115,7 @@ impl CheckReport<'_> {
                 .iter()
                 .map(|(name, outcome)| NamedCheck { name, outcome })
                 .collect(),
+            production_gaps: &self.production_gaps,
             verdict: self.verdict(),
         }
     }

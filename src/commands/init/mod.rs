@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
+use strum::VariantArray as _;
 
-use crate::chart::{self, EmbeddedChart};
+use crate::chart::lookup::lookup_offline;
 use crate::context::Context;
 use crate::error::exit_code::ExitCode;
 use crate::error::{ErrorKind, Failure};
@@ -19,11 +20,13 @@ use crate::operations::profile_file::create::{self, InitInput, read_files};
 use crate::profile::default_queue_type::DefaultQueueType;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft};
 use crate::profile::existing::{self, ExistingFile};
-use crate::profile::{self, InvalidProfile, Release};
+use crate::profile::{self, ChartLookupFn, InvalidProfile, Release};
 use crate::system::units::ReleaseName;
 use crate::system::yaml;
 use crate::text::mqctl;
+use chart::NewChart;
 
+mod chart;
 mod existing_release;
 mod questions;
 pub mod take_over;
@@ -94,10 +97,10 @@ pub struct InitArgs {
         ]
     )]
     pub from_release: Option<String>,
-    /// Use this chart, such as operator (default: builtin)
+    /// Use this chart: operator, a directory, .tgz or REPO/CHART (default: builtin)
     ///
-    /// For an existing release, name the chart that installed it, in the same version: a
-    /// directory, .tgz or REPO/CHART. mqctl knows where the public charts are.
+    /// For an existing release, name the chart that installed it, in the same version. mqctl knows
+    /// where the public charts are.
     #[arg(long, value_name = "CHART", help_heading = "Release")]
     pub chart: Option<String>,
     /// Write the files but do not create the namespace
@@ -139,9 +142,12 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     }
     context.stop_if_interrupted()?;
 
-    let answers = with_embedded_chart(given.clone(), args)?;
-    let answers = questions::ask_settings(answers, &mut options, context.may_ask())?;
-    let first_draft = draft(&answers, &path)?;
+    let (chart, mut answers) =
+        NewChart::choose(args.chart.as_deref(), given.clone(), &path, context)?;
+    if context.may_ask() {
+        answers = questions::ask_settings(answers, &chart, &mut options)?;
+    }
+    let first_draft = chart.draft(&answers, &path)?;
     let target = Target { namespace: first_draft.profile.namespace.to_string(), ..target };
     let release = Release::new(first_draft.profile.clone(), target);
     let mut state = fetch_state_if_possible(context, &release, &mut options)?;
@@ -155,11 +161,15 @@ pub(crate) fn run(args: &InitArgs, context: &Context) -> Result<ExitCode> {
     // The clients of an existing release depend on the default queue type that it has. A profile
     // without the field means the same, so the field alone is no reason to replace an existing
     // file.
-    let draft = if matches!(existing::compare(&first_draft)?, ExistingFile::Same) {
+    let has_queue_type = answers.get(InitField::QueueType).is_some();
+    let draft = if has_queue_type || existing::compare(&first_draft)? == ExistingFile::Same {
         first_draft
     } else {
         let queue_type = state.initial_queue_type().and_then(|kind| kind.parse().ok());
-        draft(&answers.with_queue_type(queue_type.unwrap_or(DefaultQueueType::Classic)), &path)?
+        chart.draft(
+            &answers.with_queue_type(queue_type.unwrap_or(DefaultQueueType::Classic)),
+            &path,
+        )?
     };
     let release = Release::new(draft.profile.clone(), release.target);
     let profile = &release.profile;
@@ -210,18 +220,6 @@ fn profile_path(args: &InitArgs, context: &Context) -> Result<PathBuf> {
     })
 }
 
-fn with_embedded_chart(answers: InitAnswers, args: &InitArgs) -> Result<InitAnswers> {
-    let Some(chart) = &args.chart else { return Ok(answers) };
-    if EmbeddedChart::from_reference(chart).is_none() {
-        let message =
-            "`--chart`: expected `builtin` or `operator`; other charts need `--from-release`";
-        let hint =
-            "for a new release with another chart, set `chart.ref` in the profile afterwards";
-        return Err(Failure::before_changes(ErrorKind::Usage, message).hint(hint).into());
-    }
-    Ok(answers.with(InitField::Chart, chart))
-}
-
 fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result<InitAnswers> {
     let replicas = args.replicas.map(|count| count.to_string());
     let mut answers = InitAnswers::default();
@@ -246,17 +244,23 @@ fn answers_from_flags(args: &InitArgs, context: &Context, path: &Path) -> Result
 }
 
 pub(crate) fn draft(answers: &InitAnswers, path: &Path) -> Result<ProfileDraft> {
-    answers
-        .draft(path, &chart::lookup::lookup_offline)
-        .map_err(|error| invalid_options(&error).into())
+    draft_with(answers, path, &lookup_offline)
+}
+
+fn draft_with(
+    answers: &InitAnswers,
+    path: &Path,
+    lookup: ChartLookupFn<'_>,
+) -> Result<ProfileDraft> {
+    answers.draft(path, lookup).map_err(|error| invalid_options(&error).into())
 }
 
 /// Reports mistakes by the names of the flags, because there is no file with line numbers yet.
 fn invalid_options(error: &InvalidProfile) -> Failure {
     let mut lines = Vec::new();
     for mistake in &error.mistakes {
-        let field = InitField::ALL.into_iter().find(|field| field.path() == mistake.path);
-        let flag = field.map_or("the answers", InitField::flag);
+        let field = InitField::VARIANTS.iter().copied().find(|field| field.path() == mistake.path);
+        let flag = field.and_then(InitField::flag).unwrap_or("the answers");
         lines.push(format!("`{flag}`: {}", mistake.message));
     }
 

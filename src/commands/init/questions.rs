@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 
+use super::chart::NewChart;
 use super::take_over::helm_release::ReleaseSnapshot;
 use crate::context::Context;
 use crate::live::install_options::InstallOptions;
@@ -22,38 +23,66 @@ struct Question {
     field: InitField,
     prompt: &'static str,
     help: &'static str,
+    /// Each label with the answer that it stands for. Empty if the user types the answer.
+    choices: &'static [(&'static str, &'static str)],
 }
 
-const QUESTIONS: [Question; 6] = [
+const QUESTIONS: [Question; 8] = [
     Question {
         field: InitField::Namespace,
         prompt: "Namespace",
-        help: "The Kubernetes namespace of the brokers. mqctl creates it if it is missing.",
+        help: "The Kubernetes namespace for the brokers. mqctl creates it if it doesn't exist.",
+        choices: &[],
     },
     Question {
         field: InitField::Replicas,
         prompt: "Number of brokers (preferably odd)",
-        help: "3 brokers survive one failure, 5 survive two. 1 is enough for development.",
+        help: "3 brokers survive one failure, and 5 survive two. 1 is enough for development.",
+        choices: &[],
+    },
+    Question {
+        field: InitField::Memory,
+        prompt: "Memory for each broker",
+        help: "A broker blocks publishers once it uses about half of this. RabbitMQ recommends at \
+               least 4Gi for production.",
+        choices: &[],
     },
     Question {
         field: InitField::Class,
         prompt: "StorageClass of the volumes",
-        help: "The kind of disk that stores the messages. A later change copies each volume.",
+        help: "The kind of disk that stores the messages. Changing it later copies every volume.",
+        choices: &[],
     },
     Question {
         field: InitField::Size,
         prompt: "Size of each volume",
-        help: "Each broker stores its messages on its own volume. A volume cannot shrink.",
+        help: "Each broker stores its messages on its own volume. Growing it later is easy.",
+        choices: &[],
     },
     Question {
-        field: InitField::Tag,
-        prompt: "Image tag",
-        help: "The tag selects the RabbitMQ version, 3.10 to 4.3, as in 4.0.5-management.",
+        field: InitField::QueueType,
+        prompt: "Replicate queues by default",
+        help: "This applies to durable queues that clients declare without a type. Quorum queues \
+               keep working while a broker is down. However, they refuse x-max-priority and a \
+               global prefetch, and drop a message after 20 redeliveries.",
+        choices: &[
+            ("no: every client works, but a queue is down while its broker is", ""),
+            ("yes: quorum queues; no x-max-priority or global QoS, 20 redeliveries", "quorum"),
+        ],
     },
     Question {
-        field: InitField::Username,
-        prompt: "Name of the first RabbitMQ user",
-        help: "This user is an administrator. mqctl generates the password.",
+        field: InitField::GeneratedTls,
+        prompt: "TLS for clients",
+        help: "The ports without TLS stay open too. To use a certificate of your own, set \
+               `tls.secret` in the profile afterwards.",
+        choices: &[("no", ""), ("yes, with a certificate that mqctl generates", "true")],
+    },
+    Question {
+        field: InitField::Protected,
+        prompt: "Protect the data from scripts",
+        help: "With protection, anything that deletes data needs a person who types the release \
+               name at a terminal. No flag can replace that.",
+        choices: &[("no", ""), ("yes: only a person at a terminal can delete data", "true")],
     },
 ];
 
@@ -87,7 +116,7 @@ pub(super) fn ask_namespace(answers: InitAnswers, may_ask: bool) -> Result<InitA
 
     let default = InitField::Namespace.default().unwrap_or_default();
     let namespace = prompt::input("Namespace of the release", default, |text| {
-        refusal(&answers, InitField::Namespace, text)
+        refusal(InitField::Namespace, text)
     })?;
     Ok(answers.with(InitField::Namespace, namespace))
 }
@@ -105,15 +134,9 @@ pub(super) fn ask_chart(snapshot: &ReleaseSnapshot) -> Result<String> {
 /// Asks each of the [`QUESTIONS`] that no flag has answered.
 pub(super) fn ask_settings(
     mut answers: InitAnswers,
+    chart: &NewChart,
     options: &mut InstallOptions,
-    may_ask: bool,
 ) -> Result<InitAnswers> {
-    if !may_ask {
-        return Ok(answers);
-    }
-    let open: Vec<&Question> =
-        QUESTIONS.iter().filter(|question| answers.get(question.field).is_none()).collect();
-
     // The warnings are printed before the questions, so the plan does not repeat them.
     for warning in options.missing.drain(..) {
         output::print_warning(warning);
@@ -121,34 +144,49 @@ pub(super) fn ask_settings(
     if !options.namespaces.is_empty() && answers.get(InitField::Namespace).is_none() {
         print_namespaces(&options.namespaces);
     }
-    if !open.is_empty() {
-        output::print_status(format!(
-            "Enter accepts the default, {HELP} explains a question, {BACK} goes back"
-        ));
-    }
+    output::print_status(format!(
+        "Enter accepts the default, {HELP} explains a question, {BACK} goes back"
+    ));
 
-    let mut replies: Vec<String> = Vec::new();
-    while let Some(question) = open.get(replies.len()) {
-        let reply = ask(&answers, question, options)?;
-        match reply.as_str() {
-            HELP => output::print_status(question.help),
-            BACK => {
-                replies.pop();
-            }
-            _ => {
-                warn_about(question.field, &reply, options);
-                replies.push(reply);
-            }
+    // For each question that was answered: its index, and the answers before it.
+    let mut history: Vec<(usize, InitAnswers)> = Vec::new();
+    let mut index = 0;
+    while let Some(question) = QUESTIONS.get(index) {
+        let field = question.field;
+        if !matters(field, &answers, chart) {
+            index += 1;
+            continue;
         }
-    }
 
-    // A default is not stored, so its line in the profile stays commented out.
-    for (question, reply) in open.iter().zip(replies) {
-        if reply != question.field.default().unwrap_or_default() {
-            answers = answers.with(question.field, reply);
+        match ask(question, options)?.as_str() {
+            HELP => output::print_status(question.help),
+            BACK => (index, answers) = history.pop().unwrap_or((index, answers)),
+            reply => {
+                warn_about(field, reply, options);
+                history.push((index, answers.clone()));
+                index += 1;
+
+                // A default stays commented out in the profile. Other charts have their own
+                // default for the memory.
+                let is_default = reply == field.default().unwrap_or_default()
+                    && !(field == InitField::Memory && chart.is_external());
+                if !is_default {
+                    answers = answers.with(field, reply);
+                }
+            }
         }
     }
     Ok(answers)
+}
+
+fn matters(field: InitField, answers: &InitAnswers, chart: &NewChart) -> bool {
+    match field {
+        InitField::QueueType => {
+            !chart.is_external() && answers.get(InitField::Replicas) != Some("1")
+        }
+        InitField::GeneratedTls => !chart.is_external(),
+        _ => answers.get(field).is_none(),
+    }
 }
 
 fn print_namespaces(names: &[String]) {
@@ -162,22 +200,24 @@ fn print_namespaces(names: &[String]) {
 }
 
 /// Returns a valid answer, `HELP` or `BACK`.
-fn ask(answers: &InitAnswers, question: &Question, options: &InstallOptions) -> Result<String> {
+fn ask(question: &Question, options: &InstallOptions) -> Result<String> {
     let field = question.field;
     if field == InitField::Class && options.classes.is_some() {
-        return select_class(question.prompt, options);
+        return select(question.prompt, class_choices(options));
+    }
+    if !question.choices.is_empty() {
+        let choices = question.choices.iter().map(|&(label, answer)| (label.to_owned(), answer));
+        return select(question.prompt, choices.collect());
     }
 
     prompt::input(question.prompt, field.default().unwrap_or_default(), |text| match text {
         HELP | BACK => None,
-        _ => refusal(answers, field, text),
+        _ => refusal(field, text),
     })
 }
 
-/// Asks for one of the cluster's StorageClasses. The answer is empty for the default class, which
-/// is the first choice.
-fn select_class(prompt: &str, options: &InstallOptions) -> Result<String> {
-    // Each choice is a label and the answer that it stands for.
+/// The cluster's StorageClasses. The default class comes first, and its answer is empty.
+fn class_choices(options: &InstallOptions) -> Vec<(String, &str)> {
     let classes = options.classes.iter().flatten();
     let mut choices: Vec<(String, &str)> =
         classes.map(|class| (class.name.clone(), class.name.as_str())).collect();
@@ -186,6 +226,11 @@ fn select_class(prompt: &str, options: &InstallOptions) -> Result<String> {
     } else if choices.is_empty() {
         choices.push(("none: the cluster has no StorageClass".to_owned(), ""));
     }
+    choices
+}
+
+/// Each choice is a label and the answer that it stands for.
+fn select(prompt: &str, mut choices: Vec<(String, &str)>) -> Result<String> {
     choices.push(("(explain)".to_owned(), HELP));
     choices.push(("(go back)".to_owned(), BACK));
 
@@ -195,11 +240,11 @@ fn select_class(prompt: &str, options: &InstallOptions) -> Result<String> {
 
 /// Why the answer is invalid. An empty answer is valid for a field without a default, such as the
 /// StorageClass: then the cluster's default applies.
-fn refusal(answers: &InitAnswers, field: InitField, text: &str) -> Option<String> {
+fn refusal(field: InitField, text: &str) -> Option<String> {
     if text.is_empty() && field.default().is_none() {
         return None;
     }
-    answers.refusal(field, text)
+    InitAnswers::refusal(field, text)
 }
 
 /// Warns about an answer at once, while the user can still go back.

@@ -11,8 +11,10 @@ use crate::kube::target::Target;
 use crate::live::applications::Applications;
 use crate::live::discovery;
 use crate::operations::deploy::upgrade_path;
+use crate::profile::Release;
 use crate::rabbitmq::versions::{self, Series};
 use crate::text::printable::one_line;
+use crate::text::{Text, mqctl, text};
 use crate::ui::document::Document;
 use crate::ui::output;
 use crate::ui::page::Page;
@@ -63,10 +65,7 @@ pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<Exi
         page.append(compatibility.page());
         if from < series {
             page.blank();
-            page.line(
-                "Make one step at a time with the tool that deploys this release, and enable all \
-                 feature flags after each. No step can be undone.",
-            );
+            page.line(how_to_upgrade(&release, to));
         }
         output::print_result(page);
     }
@@ -75,4 +74,15 @@ pub(super) fn run(context: &Context, name: Option<&str>, to: &str) -> Result<Exi
         ExitCode::Success if from < series => ExitCode::ChangesFound,
         exit_code => exit_code,
     })
+}
+
+fn how_to_upgrade(release: &Release, to: &str) -> Text {
+    if release.profile.discovered.as_ref().is_some_and(|found| found.is_managed) {
+        let upgrade = mqctl!["upgrade", release.target.release, "--to", to];
+        return text!["mqctl manages this release. In the folder with its profile, run: ", upgrade];
+    }
+
+    "Take one step at a time with the tool that deploys this release, and enable all feature flags \
+     after each. No step can be undone."
+        .into()
 }

@@ -58,6 +58,7 @@ pub(crate) enum BlockerKind {
     FeatureFlags,
     Setting,
     Plugin,
+    Queues,
 }
 
 #[derive(Clone, Debug, Serialize, JsonSchema)]
@@ -103,24 +104,26 @@ impl Compatibility {
         let (from, to) = (Version::parse(&oldest.version)?, Version::parse(steps.last()?)?);
         let configuration = Configuration::of(release, brokers);
 
+        let ending = Habit::VARIANTS.iter().filter(|habit| habit.ends_between(from, to));
+        let changes: Vec<Change> = ending
+            .filter(|habit| !configuration.exempts(**habit))
+            .filter_map(|habit| Change::find(*habit, applications))
+            .collect();
+
         let mut blockers = Vec::new();
         if from.0 < to.0 {
             // With a profile, the plan itself takes these steps or refuses.
             if release.profile.discovered.is_some() {
                 blockers.extend(version_blockers(release, applications, oldest, to.0));
+                blockers.extend(changes.iter().filter_map(Change::blocker));
             }
             blockers.extend(configuration.blockers(to.0));
         }
 
-        let ending = Habit::VARIANTS.iter().filter(|habit| habit.ends_between(from, to));
-        let changes = ending
-            .filter(|habit| !configuration.exempts(**habit))
-            .filter_map(|habit| Change::find(*habit, applications));
-
         Some(Self {
             path: [std::slice::from_ref(&oldest.version), steps].concat(),
             blockers,
-            changes: changes.collect(),
+            changes,
             unchecked: unchecked(applications, &configuration, from, to),
             is_verbose: false,
         })
@@ -148,6 +151,15 @@ impl Compatibility {
 }
 
 impl Change {
+    /// Transient queues are a risk for the brokers too, not only for their clients.
+    fn blocker(&self) -> Option<Blocker> {
+        (self.habit == Habit::TransientQueue).then(|| Blocker {
+            kind: BlockerKind::Queues,
+            message: "the new brokers may refuse to start while transient queues exist".to_owned(),
+            fix: "delete or permit the queues that are listed below".into(),
+        })
+    }
+
     fn find(habit: Habit, applications: &Applications) -> Option<Self> {
         let traffic = &applications.traffic;
         let all_uses = traffic.habits.iter().flat_map(|broker| &broker.uses);
@@ -219,17 +231,8 @@ impl Configuration {
         // An exemption counts only if the upgrade keeps it. Each chart has its own value for the
         // configuration, so the line may be anywhere in the profile.
         configuration.source = if profile.discovered.is_some() {
-            configuration
-                .settings
-                .iter()
-                .map(|(key, value)| {
-                    [
-                        key, "=", value, "
-",
-                    ]
-                    .concat()
-                })
-                .collect()
+            let lines = configuration.settings.iter().map(|(key, value)| format!("{key}={value}"));
+            lines.collect::<Vec<_>>().join("\n")
         } else {
             Value::Object(profile.values.clone()).to_string().replace(' ', "")
         };

@@ -31,19 +31,19 @@ impl Compatibility {
         if self.changes.iter().all(|change| change.treatment != Treatment::Refused) {
             page.line("No application is known to break.");
         }
-        page.append(self.section(Style::Bad.text("What will break"), Treatment::Refused));
-        page.append(self.section(Style::Warning.text("What will change"), Treatment::Changed));
+        page.append(self.section(&Style::Bad.text("What will break"), Treatment::Refused));
+        page.append(self.section(&Style::Warning.text("What will change"), Treatment::Changed));
 
         page.line(Style::Label.text("Not checked"));
         page.lines(self.unchecked.iter().map(|line| text!["  ", line]));
         page.indent(2)
     }
 
-    fn section(&self, heading: Text, treatment: Treatment) -> Page {
+    fn section(&self, heading: &Text, treatment: Treatment) -> Page {
         let mut page = Page::new();
         for change in self.changes.iter().filter(|change| change.treatment == treatment) {
             if page.is_empty() {
-                page.line(&heading);
+                page.line(heading);
             }
             page.line(text!["  ", &change.message]);
             page.append(self.details(change).indent(4));

@@ -4,6 +4,7 @@ use crate::diagnosis::finding::Finding;
 use crate::diagnosis::health::stop_safety::StopSafety;
 use crate::diagnosis::snapshot::{BrokerSnapshot, Snapshot, duration};
 use crate::error::code::ErrorCode;
+use crate::kube::objects::disruption_budget::DisruptionBudget;
 use crate::live::nodes::Eviction;
 use crate::live::state::PodState;
 use crate::rabbitmq::queues::ClusterQueues;
@@ -25,7 +26,7 @@ pub(super) fn blocked_eviction(snapshot: &Snapshot, broker: &BrokerSnapshot) -> 
         [] => return None,
         [budget] => budget,
         _ => {
-            let names: Vec<&str> = budgets.iter().map(|budget| budget.name()).collect();
+            let names: Vec<&str> = budgets.iter().map(DisruptionBudget::name).collect();
             let cause = format!("Kubernetes won't evict {pod} while several budgets select it");
             let delete = snapshot.kubectl(&["delete", "poddisruptionbudget", "NAME"]);
             let finding = Finding::warning(ErrorCode::PdbDrain, title(cause))

@@ -4,6 +4,7 @@
 //! unattended, and nothing else will notice until they fill up.
 
 use std::ops::ControlFlow::{Break, Continue};
+use std::sync::Once;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -83,7 +84,7 @@ impl RollCall {
     ) -> Option<Attendance> {
         let began = context.now();
         progress.start_step("Waiting for the applications to reconnect");
-        let mut attendance = match self.wait(context, plan) {
+        let mut attendance = match self.wait(context, plan, progress) {
             Ok(attendance) => attendance?,
             Err(error) => Attendance::unknown(format!("{error:#}")),
         };
@@ -97,8 +98,16 @@ impl RollCall {
 
     /// # Errors
     /// The user presses Ctrl-C.
-    fn wait(&self, context: &Context, plan: &Plan) -> Result<Option<Attendance>> {
+    fn wait(
+        &self,
+        context: &Context,
+        plan: &Plan,
+        progress: &Progress,
+    ) -> Result<Option<Attendance>> {
         let began = context.now();
+        let limit = LIMIT.min(context.timeout_or(LIMIT));
+        let announcement = Once::new();
+
         let check = || {
             let attendance = self.check(context, plan);
             context.stop_if_interrupted()?;
@@ -109,11 +118,16 @@ impl RollCall {
                     || (awaits_idle && has_new(&now.unconfirmed, &self.last.unconfirmed))
                     || (now.unknown.is_some() && !self.before.traffic.clients.is_empty())
             });
+
+            // Most applications are back within seconds, which isn't worth a line.
+            if is_awaited && !awaits_idle {
+                let message = format!("waiting up to {} s for the applications", limit.as_secs());
+                announcement.call_once(|| progress.message(&message));
+            }
             Ok(if is_awaited { Continue(attendance) } else { Break(attendance) })
         };
 
         // In a large cluster it takes a while to list all pods, so the pause grows with that.
-        let limit = LIMIT.min(context.timeout_or(LIMIT));
         clock::poll(limit, |took| MIN_PAUSE.max(took), || context.stop_if_interrupted(), check)
     }
 
@@ -175,7 +189,9 @@ impl Task for CheckApplications {
             return Ok(());
         };
         roll_call.is_due = false;
-        let Some(attendance) = roll_call.wait(run.context, run.plan)? else { return Ok(()) };
+        let Some(attendance) = roll_call.wait(run.context, run.plan, run.progress)? else {
+            return Ok(());
+        };
 
         let has_news = has_new(&attendance.missing, &roll_call.last.missing);
         let page = attendance.page();

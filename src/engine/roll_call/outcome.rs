@@ -88,8 +88,10 @@ impl Attendance {
         }
 
         if self.has_missing() {
-            let all = count(self.expected, "application");
-            let headline = format!("{} of {all} did not come back", self.missing.len());
+            let headline = match (self.missing.len(), self.expected) {
+                (_, 1) => "the application did not come back".to_owned(),
+                (missing, all) => format!("{missing} of {all} applications did not come back"),
+            };
             page.labeled(Style::Bad, "error:", headline);
         }
         for absence in &self.missing {

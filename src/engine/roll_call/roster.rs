@@ -10,6 +10,7 @@ use super::outcome::{Absence, Attendance, UnattendedQueue};
 use crate::kube::target::Target;
 use crate::live::applications::{Applications, Source, Workload};
 use crate::rabbitmq::queues::QueueName;
+use crate::rabbitmq::traffic::QueueTraffic;
 use crate::text::printable::one_line;
 
 /// Seconds. A younger connection may belong to a single request.
@@ -148,7 +149,7 @@ fn describe(
     let unattended = queues.iter().filter(is_unattended).map(|queue| UnattendedQueue {
         queue: queue.clone(),
         // The brokers leave out the queues that are empty and have no consumer.
-        messages: now.traffic.queues.get(queue).map_or(0, |queue| queue.messages()),
+        messages: now.traffic.queues.get(queue).map_or(0, QueueTraffic::messages),
     });
 
     let (name, fix) = match application {

@@ -7,6 +7,7 @@ use super::tasks::{CompareDefinitions, ImportDefinitions};
 use crate::definitions::{CheckedDefinitions, DefinitionsDiff, DefinitionsFile, Import};
 use crate::engine::{Action, Impact, Loss, Plan, Step};
 use crate::error::Failure;
+use crate::kube::op::Op;
 use crate::kube::target::Target;
 use crate::live::state::{BrokerSet, ClusterState};
 use crate::operations::definitions::prune::Pruning;
@@ -15,10 +16,14 @@ use crate::rabbitmq;
 use crate::system::units::named;
 use crate::text::Text;
 
+pub(super) fn op(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Op {
+    rabbitmq::definitions::import(definitions.clone(), definitions.administrator()).op(target, pod)
+}
+
 /// Returns the action that imports the definitions through this pod.
 pub(crate) fn action(target: &Target, pod: &str, definitions: &DefinitionsFile) -> Action {
     ImportDefinitions {
-        op: rabbitmq::definitions::import(definitions.clone()).op(target, pod),
+        op: op(target, pod, definitions),
         definitions: definitions.clone(),
         pod: pod.to_owned(),
     }

@@ -172,7 +172,7 @@ fn import_until_complete(
                 Attempt { remaining: names.len(), were_all_running: are_all_running(run, pod)? };
             let only = Some(Arc::new(names.into_iter().collect()));
             let rest = DefinitionsFile { only, ..file.clone() };
-            import(run, &rabbitmq::definitions::import(rest.clone()).op(target, pod), &rest, pod)?;
+            import(run, &super::import::op(target, pod, &rest), &rest, pod)?;
             last_attempt = Some(attempt);
         }
     })

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 use similar::TextDiff;
+use strum::VariantArray;
 
 use crate::chart::EmbeddedChart;
 use crate::profile::default_queue_type::{self, DefaultQueueType};
@@ -17,7 +18,7 @@ use crate::system::yaml;
 const CODE_WIDTH: usize = 36;
 
 /// The lines of a new profile, each with a comment. NAME stands for the name of the profile.
-const LINES: [(&str, &str); 40] = [
+const LINES: [(&str, &str); 42] = [
     ("format: 1", "version of the file format"),
     ("# release: NAME", "Helm release; StatefulSet, Services and pods are named after it"),
     ("namespace: rabbitmq", "mqctl creates it if it does not exist"),
@@ -42,8 +43,9 @@ const LINES: [(&str, &str); 40] = [
     ),
     ("# replicas: 3", "number of brokers, 1 to 9; use an odd number"),
     ("# resources:", "CPU and memory of each broker"),
-    ("#   requests: {memory: 512Mi}", "reserved on the node; also cpu: 100m"),
-    ("#   limits: {memory: 1Gi}", "a broker blocks publishers at about half of this"),
+    ("#   requests: {cpu: 100m}", "reserved on the node"),
+    ("#   limits:", "the most that a broker may use"),
+    ("#     memory: 1Gi", "a broker blocks publishers at about half of this"),
     (
         "# plugins: [rabbitmq_mqtt]",
         "in addition to management and Prometheus; the Service gets their ports",
@@ -61,6 +63,7 @@ const LINES: [(&str, &str); 40] = [
     ),
     ("# tls:", "TLS listeners beside the plain ones; default: none"),
     ("#   secret: rabbitmq-tls", "Secret of type kubernetes.io/tls; or instead generate: true"),
+    ("#   generate: true", "mqctl creates the certificate; for your own, set secret instead"),
     ("# storage:", "volume of each broker"),
     ("#   class: standard", "StorageClass; default: the default class of the cluster"),
     ("#   size: 8Gi", "at least 64Mi"),
@@ -82,63 +85,62 @@ const LINES: [(&str, &str); 40] = [
 ];
 
 /// A field that `mqctl init` asks for or has a flag for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
 pub enum InitField {
     Namespace,
     Context,
+    Protected,
     Chart,
+    ChartVersion,
     Repository,
     Tag,
     Replicas,
+    Memory,
+    QueueType,
+    GeneratedTls,
     Class,
     Size,
     Username,
 }
 
 impl InitField {
-    pub const ALL: [Self; 9] = [
-        Self::Namespace,
-        Self::Context,
-        Self::Chart,
-        Self::Repository,
-        Self::Tag,
-        Self::Replicas,
-        Self::Class,
-        Self::Size,
-        Self::Username,
-    ];
-
     /// The path in the profile.
     pub fn path(self) -> &'static str {
         match self {
             Self::Namespace => "namespace",
             Self::Context => "context",
+            Self::Protected => "protected",
             Self::Chart => "chart.ref",
+            Self::ChartVersion => "chart.version",
             Self::Repository => "image.repository",
             Self::Tag => "image.tag",
             Self::Replicas => "replicas",
+            Self::Memory => "resources.limits.memory",
+            Self::QueueType => default_queue_type::KEY,
+            Self::GeneratedTls => "tls.generate",
             Self::Class => "storage.class",
             Self::Size => "storage.size",
             Self::Username => "credentials.username",
         }
     }
 
-    pub fn flag(self) -> &'static str {
+    /// `None` if only a question sets the field.
+    pub fn flag(self) -> Option<&'static str> {
         match self {
-            Self::Namespace => "--namespace",
-            Self::Context => "--context",
-            Self::Chart => "--chart",
-            Self::Repository => "--image-repository",
-            Self::Tag => "--image-tag",
-            Self::Replicas => "--replicas",
-            Self::Class => "--storage-class",
-            Self::Size => "--size",
-            Self::Username => "--username",
+            Self::Namespace => Some("--namespace"),
+            Self::Context => Some("--context"),
+            Self::Chart | Self::ChartVersion => Some("--chart"),
+            Self::Repository => Some("--image-repository"),
+            Self::Tag => Some("--image-tag"),
+            Self::Replicas => Some("--replicas"),
+            Self::Class => Some("--storage-class"),
+            Self::Size => Some("--size"),
+            Self::Username => Some("--username"),
+            Self::Protected | Self::Memory | Self::QueueType | Self::GeneratedTls => None,
         }
     }
 
-    /// The value that applies without an answer. The context and the StorageClass have no default
-    /// in mqctl.
+    /// The value that applies without an answer, if there is one to show.
     pub fn default(self) -> Option<&'static str> {
         match self {
             Self::Namespace => Some("rabbitmq"),
@@ -148,7 +150,22 @@ impl InitField {
             Self::Replicas => Some("3"),
             Self::Size => Some(Storage::SIZE),
             Self::Username => Some(Credentials::USERNAME),
-            Self::Context | Self::Class => None,
+            Self::Memory => Some("1Gi"),
+            Self::Context
+            | Self::Protected
+            | Self::ChartVersion
+            | Self::QueueType
+            | Self::GeneratedTls
+            | Self::Class => None,
+        }
+    }
+
+    /// The answer as YAML. With quotes, a number or a boolean would be a string.
+    fn to_yaml(self, answer: &str) -> String {
+        match self {
+            Self::Replicas if answer.parse::<i64>().is_ok() => answer.to_owned(),
+            Self::Protected | Self::GeneratedTls if answer == "true" => answer.to_owned(),
+            _ => yaml::scalar(answer),
         }
     }
 }
@@ -166,7 +183,6 @@ pub struct ProfileDraft {
 pub struct InitAnswers {
     fields: BTreeMap<InitField, String>,
     imported: Option<ImportedRelease>,
-    queue_type: Option<DefaultQueueType>,
     last_lines: String,
 }
 
@@ -199,18 +215,19 @@ impl InitAnswers {
     /// Adds the part of the profile that describes a release.
     #[must_use]
     pub fn with_release(mut self, mut imported: ImportedRelease) -> Self {
-        if EmbeddedChart::from_reference(&imported.chart).is_some() {
-            let value = imported.values.remove(default_queue_type::KEY);
-            self.queue_type = value.and_then(|value| value.as_str()?.parse().ok());
+        if EmbeddedChart::from_reference(&imported.chart).is_some()
+            && let Some(value) = imported.values.remove(default_queue_type::KEY)
+            && let Some(queue_type) = value.as_str().and_then(|text| text.parse().ok())
+        {
+            self = self.with_queue_type(queue_type);
         }
         self.imported = Some(imported);
         self
     }
 
     #[must_use]
-    pub(crate) fn with_queue_type(mut self, queue_type: DefaultQueueType) -> Self {
-        self.queue_type = Some(queue_type);
-        self
+    pub(crate) fn with_queue_type(self, queue_type: DefaultQueueType) -> Self {
+        self.with(InitField::QueueType, queue_type.as_str())
     }
 
     /// Adds lines to the end of the profile.
@@ -235,8 +252,8 @@ impl InitAnswers {
     }
 
     /// Returns why the field cannot have this answer, or `None` if it can.
-    pub fn refusal(&self, field: InitField, text: &str) -> Option<String> {
-        let text = self.clone().with(field, text).text("draft");
+    pub fn refusal(field: InitField, text: &str) -> Option<String> {
+        let text = Self::default().with(field, text).text("draft");
         let error = read(&text, Path::new("draft.yaml")).err()?;
         error
             .mistakes
@@ -249,7 +266,9 @@ impl InitAnswers {
     fn hidden_examples(&self) -> Vec<&'static str> {
         let mut hidden = vec!["#   version", "#   dialect"];
         hidden.push(if self.get(InitField::Tag).is_some() { "# version" } else { "#   tag" });
-        if self.queue_type.is_none() {
+        let generates_tls = self.get(InitField::GeneratedTls).is_some();
+        hidden.push(if generates_tls { "#   secret" } else { "#   generate" });
+        if self.get(InitField::QueueType).is_none() {
             hidden.push("# defaultQueueType");
         }
 
@@ -259,6 +278,7 @@ impl InitAnswers {
                 "# resources",
                 "#   requests",
                 "#   limits",
+                "#     memory",
                 "# plugins",
                 "# configuration",
                 "# tls",
@@ -297,19 +317,12 @@ impl InitAnswers {
     }
 
     fn fill_in(&self, template: &mut Template, name: &str) {
-        for field in InitField::ALL {
+        for &field in InitField::VARIANTS {
             match (self.get(field), field.default()) {
-                // With quotes, the number would be a text.
-                (Some(text), _) if field == InitField::Replicas && text.parse::<i64>().is_ok() => {
-                    template.set(field.path(), text);
-                }
-                (Some(text), _) => template.set(field.path(), &yaml::scalar(text)),
+                (Some(text), _) => template.set(field.path(), &field.to_yaml(text)),
                 (None, Some(default)) => template.replace_value(field.path(), default),
                 (None, None) => {}
             }
-        }
-        if let Some(queue_type) = self.queue_type {
-            template.set(default_queue_type::KEY, queue_type.as_str());
         }
 
         let Some(imported) = &self.imported else { return };

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use proptest::prelude::*;
+use strum::VariantArray as _;
 
 use super::*;
 use crate::profile::draft::{InitAnswers, InitField, ProfileDraft, difference};
@@ -16,10 +17,21 @@ fn answer_in(profile: &Profile, field: InitField) -> Option<String> {
         InitField::Repository => Some(profile.image.repository.clone()),
         InitField::Tag => Some(profile.image.tag.clone()),
         InitField::Replicas => Some(profile.replicas.to_string()),
+        InitField::Protected => profile.protected.then(|| "true".to_owned()),
+        InitField::ChartVersion => text_at(profile, "/chart/version"),
+        InitField::Memory => {
+            text_at(profile, "/resources/limits/memory").or(Some("1Gi".to_owned()))
+        }
+        InitField::QueueType => profile.default_queue_type().map(|it| it.as_str().to_owned()),
+        InitField::GeneratedTls => profile.tls_secret().map(|_| "true".to_owned()),
         InitField::Class => profile.storage.class.clone(),
         InitField::Size => Some(profile.storage.size.to_string()),
         InitField::Username => Some(profile.credentials.username.clone()),
     }
+}
+
+fn text_at(profile: &Profile, pointer: &str) -> Option<String> {
+    Some(profile.text.fields().pointer(pointer)?.as_str()?.to_owned())
 }
 
 /// Generates valid answers. Some are words that YAML readers interpret differently, such as `no`,
@@ -36,6 +48,10 @@ fn valid(field: InitField) -> BoxedStrategy<String> {
         }
         InitField::Tag => "4\\.0|012|1e3|[A-Za-z0-9_][A-Za-z0-9_.-]{0,30}".boxed(),
         InitField::Replicas => (1_u32..=9).prop_map(|count| count.to_string()).boxed(),
+        InitField::Protected | InitField::GeneratedTls => "true".boxed(),
+        InitField::ChartVersion => Just(crate::chart::BUILTIN_VERSION.to_owned()).boxed(),
+        InitField::Memory => "[1-9][0-9]?Gi".boxed(),
+        InitField::QueueType => "classic|quorum".boxed(),
         InitField::Class => "no|012|[a-z0-9]{1,9}(\\.[a-z0-9]{1,9})?".boxed(),
         InitField::Size => "[1-9][0-9]{0,3}(Gi|Ti|G|T)".boxed(),
         InitField::Username => "no|0x1f|[a-zA-Z0-9][a-zA-Z0-9._-]{0,20}"
@@ -50,7 +66,8 @@ fn answers(
     let one = move |field: InitField| {
         prop::option::of(of(field)).prop_map(move |text| Some((field, text?)))
     };
-    InitField::ALL.map(one).to_vec().prop_map(|answers| answers.into_iter().flatten().collect())
+    let all: Vec<_> = InitField::VARIANTS.iter().copied().map(one).collect();
+    all.prop_map(|answers| answers.into_iter().flatten().collect())
 }
 
 fn drafted(answers: &[(InitField, String)]) -> InitAnswers {
@@ -72,7 +89,7 @@ proptest! {
         let ProfileDraft { profile, text } = draft
             .draft(Path::new(PATH), &no_lookup)
             .map_err(|error| TestCaseError::fail(error.to_string()))?;
-        for field in InitField::ALL {
+        for &field in InitField::VARIANTS {
             let desired = draft.get(field).or(field.default()).map(str::to_owned);
             prop_assert_eq!(answer_in(&profile, field), desired, "{}\n{}", field.path(), text);
         }
@@ -100,9 +117,10 @@ proptest! {
 
 #[test]
 fn invalid_answers_get_the_error_of_the_parser() {
-    let refusal = |field, text| InitAnswers::default().refusal(field, text).unwrap_or_default();
+    let refusal = |field, text| InitAnswers::refusal(field, text).unwrap_or_default();
     assert_eq!(refusal(InitField::Size, "8 GB"), "expected a size such as 8Gi, found `8 GB`");
     assert_eq!(refusal(InitField::Replicas, "many"), "expected a whole number, found `many`");
+    assert_ne!(refusal(InitField::Memory, "2 GB"), "");
     assert_eq!(refusal(InitField::Username, "shop"), "");
 }
 

@@ -111,8 +111,7 @@ pub(crate) struct RawProfile<'a> {
     #[schemars(with = "Option<RawTls>")]
     pub(super) tls: RawTls<'a>,
 
-    /// Volume of each broker. After the installation, the class cannot change and the size can only
-    /// grow.
+    /// Volume of each broker. For another class or a smaller size, `upgrade` copies the volumes.
     #[schemars(with = "Option<RawStorage>")]
     pub(super) storage: RawStorage<'a>,
 
@@ -196,8 +195,8 @@ impl<'a> RawProfile<'a> {
 #[schemars(inline, deny_unknown_fields)]
 #[expect(dead_code, reason = "only names the keys: the chart gets the mapping as it is")]
 struct RawResources {
-    /// Resources that the node reserves. Default of the built-in chart: 100m of CPU and 512Mi of
-    /// memory.
+    /// Resources that the node reserves. Default of the built-in chart: 100m of CPU, and
+    /// as much memory as the limit.
     #[schemars(extend("examples" = [{"cpu": "500m", "memory": "2Gi"}]))]
     requests: Option<Map<String, Value>>,
 

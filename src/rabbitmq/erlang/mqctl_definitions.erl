@@ -34,9 +34,14 @@ replacements(Bytes) ->
 
 %% Fails with RabbitMQ's own reason.
 -spec import(map()) -> ok.
-import(#{<<"definitions">> := Definitions}) ->
+import(#{<<"definitions">> := Definitions, <<"administrator">> := Administrator}) ->
     require_running(),
-    case try_import(Definitions) of
+    New = [ Name || #{<<"name">> := Name} <- maps:get(<<"vhosts">>, Definitions, []), not rabbit_vhost:exists(Name) ],
+    Result = try_import(Definitions),
+
+    %% A failed import may have created them too, and the next attempt won't see them as new.
+    mqctl_users:admit(Administrator, lists:filter(fun rabbit_vhost:exists/1, New)),
+    case Result of
         ok -> ok;
         {error, Reason} -> mqctl_errors:fail("~ts", [reason_text(Reason)])
     end.

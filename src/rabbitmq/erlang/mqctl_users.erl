@@ -1,7 +1,7 @@
 %% Reads, writes and deletes the users of applications. `owner` is the tag of the users that mqctl has created for a release.
 -module(mqctl_users).
 
--export([read/1, write/1, delete/1]).
+-export([read/1, write/1, delete/1, admit/2]).
 
 
 -spec read(map()) -> map().
@@ -23,28 +23,31 @@ read(Input) ->
 
 %% Writes nothing if one of the users has a problem. Can be repeated.
 -spec write(map()) -> #{problem := map() | null}.
-write(#{<<"owner">> := Owner} = Input) ->
+write(Input) ->
     Users = with_passwords(Input),
     case first_problem(Users) of
-        null -> #{problem => write_each(Users, Owner)};
+        null -> #{problem => write_each(Users, Input)};
         Problem -> #{problem => Problem}
     end.
 
 
-write_each([], _Owner) ->
+write_each([], _Input) ->
     null;
-write_each([#{<<"name">> := Name} = User | Others], Owner) ->
-    try write_user(User, Owner) of
-        _ -> write_each(Others, Owner)
+write_each([#{<<"name">> := Name} = User | Others], Input) ->
+    try write_user(User, Input) of
+        _ -> write_each(Others, Input)
     catch
         _:Reason -> problem(Name, failed, mqctl_errors:cause(Reason))
     end.
 
 
-write_user(#{<<"name">> := Name, <<"tags">> := Words, <<"permissions">> := Rows, password := Password}, Owner) ->
+write_user(#{<<"name">> := Name, <<"tags">> := Words, <<"permissions">> := Rows, password := Password}, Input) ->
+    #{<<"owner">> := Owner, <<"administrator">> := Administrator} = Input,
     By = <<"mqctl">>,
     Vhosts = [ Vhost || #{<<"vhost">> := Vhost} <- Rows ],
-    [ ok = rabbit_vhost:add(Vhost, By) || Vhost <- Vhosts, not rabbit_vhost:exists(Vhost) ],
+    New = [ Vhost || Vhost <- Vhosts, not rabbit_vhost:exists(Vhost) ],
+    [ ok = rabbit_vhost:add(Vhost, By) || Vhost <- New ],
+    admit(Administrator, New),
 
     %% The broker stores a new user and its tags in one write, so no interruption leaves a user without its owner.
     Tags = [ binary_to_atom(Word, utf8) || Word <- Words ++ [Owner] ],
@@ -57,6 +60,18 @@ write_user(#{<<"name">> := Name, <<"tags">> := Words, <<"permissions">> := Rows,
     [ ok = rabbit_auth_backend_internal:set_permissions(Name, Vhost, Configure, Write, Read, By)
       || #{<<"vhost">> := Vhost, <<"configure">> := Configure, <<"write">> := Write, <<"read">> := Read} <- Rows ],
     mqctl_credentials:accepts(Name, Password) orelse exit(login_refused).
+
+
+%% Gives the administrator full access to new virtual hosts, as the management UI does for whoever creates one.
+%% Permissions that the administrator already has there stay as they are.
+-spec admit(binary() | null, [binary()]) -> ok.
+admit(null, _Vhosts) ->
+    ok;
+admit(Name, Vhosts) ->
+    All = <<".*">>,
+    [ ok = rabbit_auth_backend_internal:set_permissions(Name, Vhost, All, All, All, <<"mqctl">>)
+      || exists(Name), Vhost <- Vhosts -- [ Known || #{vhost := Known} <- permissions(Name) ] ],
+    ok.
 
 
 %% Deletes those of the users that still have the tag.

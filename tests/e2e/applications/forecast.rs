@@ -190,7 +190,8 @@ fn compare_settings(
 
     // A later version may cover a key with a wider pattern.
     let covers = |pattern: &String, key: &str| {
-        let (pattern, key) = (Vec::from_iter(pattern.split('.')), Vec::from_iter(key.split('.')));
+        let (pattern, key) =
+            (pattern.split('.').collect::<Vec<_>>(), key.split('.').collect::<Vec<_>>());
         pattern.len() == key.len()
             && pattern.iter().zip(key).all(|(it, part)| ["*", part].contains(it))
     };

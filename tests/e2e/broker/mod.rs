@@ -156,12 +156,18 @@ fn credentials(caller: &Caller<'_>) {
 fn users(caller: &Caller<'_>) {
     let permissions = json!([{"vhost": "bücher", "configure": "", "write": "^é", "read": ".*"}]);
     let user = json!({"name": "app", "tags": [], "permissions": permissions});
-    let input = json!({"owner": "mqctl:test", "users": [user], "passwords": {"app": PASSWORD}});
+    let input = json!({"owner": "mqctl:test", "administrator": "user", "users": [user], "passwords": {"app": PASSWORD}});
 
     assert_eq!(caller.call(Function::WriteUsers, input.clone()), json!({"problem": null}));
     let existing =
         json!([{"name": "app", "tags": ["mqctl:test"], "permissions": permissions, "login": true}]);
     assert_eq!(caller.call(Function::ReadUsers, input.clone())["existing"], existing);
+
+    let administrator =
+        json!({"users": [{"name": "user", "permissions": []}], "passwords": {"user": ""}});
+    let rows = &caller.call(Function::ReadUsers, administrator)["existing"][0]["permissions"];
+    let full = json!({"vhost": "bücher", "configure": ".*", "write": ".*", "read": ".*"});
+    assert!(rows.as_array().expect("permissions").contains(&full), "{rows}");
 
     caller.call(Function::DeleteUsers, json!({"owner": "mqctl:test", "names": ["app", "user"]}));
     assert_eq!(caller.call(Function::ReadUsers, input)["existing"], json!([]));
@@ -183,7 +189,7 @@ fn queues(caller: &Caller<'_>) {
     let sample = client.held_while(|| caller.call(Function::SampleTraffic, query.clone()));
     assert_eq!(sample["queues"][0]["counts"]["ready"], 5, "{sample}");
     assert_eq!(sample["connections"]["clients"][0]["client"]["user"], "user", "{sample}");
-    assert!(sample["habits"]["settings"]["default_user"].is_string(), "{sample}");
+    assert_eq!(sample["habits"]["settings"]["log.console"], "", "only the key: {sample}");
     assert!(sample["habits"]["plugins"].to_string().contains("rabbitmq_shovel"), "{sample}");
     let impaired =
         caller.call(Function::ReadStatus, json!({"username": "user", "details": ["impaired"]}));
@@ -209,15 +215,8 @@ fn queues(caller: &Caller<'_>) {
     let activity = caller.call(Function::SampleActivity, json!({}));
     assert!(activity[0]["openedConnections"].as_u64() >= Some(3), "{activity}");
 
-    let details = [
-        "defined",
-        "transient",
-        "applications",
-        "differingSettings",
-        "largest",
-        "queueReport",
-        "impaired",
-    ];
+    let details =
+        ["defined", "applications", "differingSettings", "largest", "queueReport", "impaired"];
     let settings = json!({
         "username": "user", "details": details, "largest": 1, "conf": "heartbeat = 7\n", "advanced": "[{rabbit, []}].",
     });
@@ -289,12 +288,12 @@ fn definitions(caller: &Caller<'_>) {
     let policy = |name, pattern| json!({"vhost": "/", "name": name, "pattern": pattern, "definition": {"max-length": 9}});
     let parameter =
         json!({"name": "exact", "value": {"numbers": [104, 105], "none": null, "text": "é 😀"}});
-    let good = json!({"definitions": {"global_parameters": [parameter], "policies": [policy("good", "^a")]}});
+    let good = json!({"administrator": null, "definitions": {"global_parameters": [parameter], "policies": [policy("good", "^a")]}});
     caller.call(Function::ImportDefinitions, good);
     let export = caller.call(Function::ExportDefinitions, json!({}));
     assert!(export["global_parameters"].as_array().unwrap().contains(&parameter), "{export:#}");
 
-    let bad = json!({"definitions": {"policies": [policy("good", "^a"), policy("bad", "(")]}});
+    let bad = json!({"administrator": null, "definitions": {"policies": [policy("good", "^a"), policy("bad", "(")]}});
     caller.assert_fails(Function::ImportDefinitions, bad.clone(), "regular expression");
     assert_eq!(caller.call(Function::FindRefusedDefinition, bad)["position"], 1);
 

@@ -93,8 +93,8 @@ fn life(mut world: World) {
     let permissions = world.namespace.shell(POD, "rabbitmqctl -q list_user_permissions user");
     assert_eq!(
         permissions.matches(".*").count(),
-        6,
-        "the user keeps its access to both virtual hosts: {permissions}"
+        9,
+        "the user keeps its access to two virtual hosts, and gains it to a new one: {permissions}"
     );
     exports_are_comparable(&world);
     a_refusal_names_the_entry(&world);
@@ -195,8 +195,8 @@ fn sync_changes_values_in_place(world: &World) {
     }
     let permissions = world.namespace.shell(POD, "rabbitmqctl -q list_user_permissions user");
     assert!(
-        !permissions.contains("links"),
-        "only the file gives access to a new virtual host: {permissions}"
+        permissions.contains("links\t.*\t.*\t.*"),
+        "the administrator can enter a new virtual host: {permissions}"
     );
 }
 
@@ -238,8 +238,12 @@ fn exports_are_comparable(world: &World) {
         let all = diff["differences"].as_array().expect("a list").iter();
         all.filter(|one| one["change"] == change).map(|one| one["object"].clone()).collect()
     };
-    assert_eq!(objects(&added, "added").len(), 11, "{added:#}");
-    assert_eq!(objects(&added, "added"), objects(&surplus, "removed"));
+
+    // The administrator's access to a new virtual host is never a surplus.
+    let mut additions = objects(&added, "added");
+    assert_eq!(additions.len(), 12, "{added:#}");
+    additions.retain(|object| object != "permission `\"old one\" user`");
+    assert_eq!(additions, objects(&surplus, "removed"));
 }
 
 /// mqctl does not check the patterns of policies, so only the broker refuses this file.

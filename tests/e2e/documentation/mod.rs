@@ -1,5 +1,6 @@
 //! The pages whose commands run on a real cluster.
 
+mod extensions;
 mod makefile;
 mod throughput;
 mod tour;
@@ -7,5 +8,8 @@ mod tour;
 use crate::harness::runner::Test;
 
 pub(crate) fn tests() -> Vec<Test> {
-    [makefile::tests(), tour::tests(), throughput::tests()].into_iter().flatten().collect()
+    [makefile::tests(), tour::tests(), throughput::tests(), extensions::tests()]
+        .into_iter()
+        .flatten()
+        .collect()
 }

@@ -33,7 +33,7 @@ fn drain_all() {
     let broken = release.under_traffic(&Loss::default(), |release| {
         let world = &release.world;
         let nodes = ["mq-0", "mq-1", "mq-2"].map(|pod| Node::of(world, pod));
-        let names = BTreeSet::from_iter(nodes.iter().map(|node| &node.name));
+        let names: BTreeSet<_> = nodes.iter().map(|node| &node.name).collect();
         assert_eq!(names.len(), 3, "each broker has a node of its own");
 
         while_a_queue_is_short(world, &nodes[0]);

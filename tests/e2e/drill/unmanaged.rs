@@ -321,8 +321,9 @@ fn subchart(world: &mut World) {
 
     let values = bitnami_values(world, json!({}));
     install(world, &parent.to_string_lossy(), &json!({"global": values["global"], "bus": values}));
-    crate::applications::forecast::old_celery(world);
-    let mut it = Installation::new(world).with_ledger(&["mq-0"]);
+    let it = Installation::new(world);
+    crate::applications::forecast::old_celery(it.world);
+    let mut it = it.with_ledger(&["mq-0"]);
 
     it.cure("has no setting `queue_lazy_mode`", |world| {
         let existing = values["extraConfiguration"].as_str().expect("settings");

@@ -1,4 +1,4 @@
-//! Known pitfalls of charts that mqctl avoids, rejects or reports. `docs/chart-traps.md` lists all
+//! Known pitfalls of charts that mqctl avoids, rejects or reports. `tests/charts/TRAPS.md` lists all
 //! of them with their tests, and the comments here contain its numbers.
 
 use serde_json::{Value, json};

@@ -1,9 +1,10 @@
-//! Rules for every help page. `docs/reference/commands.md` is generated from the pages, and pins
+//! Rules for every help page. `docs/reference/commands/` is generated from the pages, and pins
 //! their text.
 
 use clap::{Command, Parser as _};
 use mqctl::app::Cli;
 use mqctl::profile::draft::InitField;
+use strum::VariantArray as _;
 
 use crate::harness::world::World;
 
@@ -69,9 +70,9 @@ fn first_lines_have_no_full_stop() {
 #[test]
 fn init_help_shows_the_defaults_of_a_profile() {
     let page = page(&["init".to_owned()], "--help");
-    for field in InitField::ALL.into_iter().filter(|field| *field != InitField::Namespace) {
-        let Some(default) = field.default() else { continue };
-        assert!(page.contains(&format!("(default: {default})")), "{}: {default}", field.flag());
+    for field in InitField::VARIANTS.iter().filter(|field| **field != InitField::Namespace) {
+        let (Some(flag), Some(default)) = (field.flag(), field.default()) else { continue };
+        assert!(page.contains(&format!("(default: {default})")), "{flag}: {default}");
     }
     assert!(page.contains(InitField::Namespace.default().unwrap()));
 }

@@ -42,6 +42,7 @@ fn upgrade_imports_definitions_that_the_brokers_lack() {
                    ~ policy `/ limit`: definition {"max-length":5} -> {"max-length":1000}
                    + user `reports`: tags []
                    + permission `reports reports`: configure "", write ".*", read ".*"
+                   + full access for `user` to virtual host `reports`
       2  reads     compare with profile  version, settings, plugins, volume size and address
 
     warning: `profiles/d.json:1`: `users[1].password_hash`: user `clerk` cannot log in: no password hash; after the import: rabbitmqctl change_password clerk

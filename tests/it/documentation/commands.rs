@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::cli::help::{page, pages};
 use crate::harness::world::World;
 use crate::program::REPOSITORY;
+use crate::repository::conventions::with_ending;
 
 const UPDATE: &str = "MQCTL_UPDATE_DOCS=1 cargo test --test it documentation::commands";
 
@@ -13,23 +14,43 @@ fn block(page: &str) -> String {
     format!("```text\n{}\n```\n", lines.join("\n"))
 }
 
-fn reference() -> String {
-    let mut parts = vec![format!("# Commands\n\n<!-- Generated from the help by: {UPDATE} -->\n")];
-    parts.push(block(&page(&[], "--help")));
-    parts.push("## Global flags\n".to_owned());
-    parts.push(block(&World::new().run(&["help", "flags"]).assert_exit(0).stdout));
-    let mut commands = pages(&mqctl::app::command(), &[]).split_off(1);
-    commands.sort();
-    for path in commands {
-        parts.push(format!("#{} mqctl {}\n", "#".repeat(path.len()), path.join(" ")));
-        parts.push(block(&page(&path, "--help")));
+fn title(heading: &str) -> String {
+    format!("# {heading}\n\n<!-- Generated from the help by: {UPDATE} -->\n")
+}
+
+/// The page of one command, with its subcommands.
+fn command_page(name: &str, all: &[Vec<String>]) -> String {
+    let mut parts = vec![title(&format!("mqctl {name}"))];
+    for path in all.iter().filter(|path| path[0] == name) {
+        if path.len() > 1 {
+            parts.push(format!("## mqctl {}\n", path.join(" ")));
+        }
+        parts.push(block(&page(path, "--help")));
     }
     parts.join("\n")
 }
 
 #[test]
 fn command_reference_is_up_to_date() {
-    assert_up_to_date("docs/reference/commands.md", &reference());
+    let mut all = pages(&mqctl::app::command(), &[]).split_off(1);
+    all.sort();
+
+    let mut links = Vec::new();
+    for name in all.iter().filter(|path| path.len() == 1).map(|path| &path[0]) {
+        assert_up_to_date(&format!("docs/reference/commands/{name}.md"), &command_page(name, &all));
+        links.push(format!("[{name}](commands/{name}.md)"));
+    }
+    let files = with_ending("docs/reference/commands", "md");
+    assert_eq!(files.len(), links.len(), "delete the pages of removed commands: {files:?}");
+
+    let overview = [
+        title("Commands"),
+        block(&page(&[], "--help")),
+        format!("Each command has its own page:\n{}\n", links.join(",\n")),
+        "## Global flags\n".to_owned(),
+        block(&World::new().run(&["help", "flags"]).assert_exit(0).stdout),
+    ];
+    assert_up_to_date("docs/reference/commands.md", &overview.join("\n"));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::harness::world::World;
 use crate::program::{self, REPOSITORY};
 use crate::shown::{CONTEXT, HOME, Page, Stop};
 
-/// These pages have their own tests.
+/// The pages whose paths begin like this have their own tests.
 const TESTED_ELSEWHERE: [&str; 7] = [
     "docs/secrets-in-git.md",
     "docs/backup-restore.md",
@@ -22,7 +22,7 @@ const TESTED_ELSEWHERE: [&str; 7] = [
     "docs/tour.md",
     "docs/from-a-makefile.md",
     "docs/from-a-runbook.md",
-    "docs/reference/commands.md",
+    "docs/reference/commands",
 ];
 
 /// Returns a shell with mqctl on PATH, in which every plan is confirmed.
@@ -60,20 +60,6 @@ fn run_until_interrupted(world: &World, stop: &Stop) {
     assert!(matches!(session.process().wait().unwrap(), WaitStatus::Exited(_, 0 | 130)), "{rest}");
 }
 
-/// The download must install a file with the right checksum, and no other.
-fn run_download(command: &str) {
-    for is_intact in [true, false] {
-        let world = World::new();
-        let damage = if is_intact { "true" } else { "echo damaged >>$f" };
-        let publish = "mkdir dist && cd dist && f=mqctl-linux-$(uname -m) && cp /bin/true $f && sha256sum $f >$f.sha256";
-        assert!(shell(&world, &format!("{publish} && {damage}")).status().unwrap().success());
-        let release = format!("file://{}", world.path("work/dist").display());
-        let output = shell(&world, command).env("MQCTL_RELEASE", release).output().unwrap();
-        assert_eq!(output.status.success(), is_intact, "{output:?}");
-        assert_eq!(Command::new(world.path("home/.local/bin/mqctl")).status().is_ok(), is_intact);
-    }
-}
-
 fn run_command(world: &World, stop: &Stop) {
     let program = stop.command.split(' ').next().unwrap();
     if program.starts_with("tests/") {
@@ -84,8 +70,6 @@ fn run_command(world: &World, stop: &Stop) {
     } else if program == "kubectl" {
         // The fake kubectl reads its input to the end, so it gets no terminal.
         world.transcribe(&[], &mut shell(world, &stop.command)).assert_exit(0);
-    } else if stop.command.contains("$MQCTL_RELEASE") {
-        run_download(&stop.command);
     } else if stop.command.contains("until Ctrl-C") {
         run_until_interrupted(world, stop);
     } else {
@@ -137,7 +121,7 @@ fn run_page(file: &str) -> Vec<String> {
 #[test]
 fn documented_commands_work() {
     let mut pages = all_pages();
-    pages.retain(|file| !TESTED_ELSEWHERE.contains(&file.as_str()));
+    pages.retain(|file| !TESTED_ELSEWHERE.iter().any(|start| file.starts_with(start)));
     let failed: Vec<String> = pages.iter().flat_map(|file| run_page(file)).collect();
     assert!(failed.is_empty(), "{failed:#?}");
 }

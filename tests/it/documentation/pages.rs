@@ -35,6 +35,8 @@ fn links_lead_to_files_and_headings() {
         "CONTRIBUTING.md".into(),
         "tests/README.md".into(),
         "CHANGELOG.md".into(),
+        "SECURITY.md".into(),
+        "tests/charts/TRAPS.md".into(),
     ]) {
         let source = Path::new(REPOSITORY).join(&file);
         for link in links(&Page::read(&file)).filter(|link| !link.starts_with("https://")) {

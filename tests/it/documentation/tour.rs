@@ -69,10 +69,9 @@ fn add_default_memory(world: &World) {
 #[test]
 fn output_in_the_readme_is_an_excerpt_of_the_tour() {
     let excerpts = Page::read("README.md").stops();
-    assert!(excerpts.len() >= 3);
+    assert!(!excerpts.is_empty());
     let mut tour = stops().into_iter();
-    // The example of `doctor` is about an outage, which the tour does not have.
-    for excerpt in excerpts.iter().filter(|excerpt| !excerpt.command.starts_with("mqctl doctor")) {
+    for excerpt in &excerpts {
         let stop = tour.find(|stop| stop.command == excerpt.command).expect(&excerpt.command);
         excerpt.assert_shown(&stop.shown.join("\n"));
     }

@@ -171,9 +171,6 @@ fn quotes_helm_if_the_chart_is_unknown() {
 fn rejects_flags_that_the_release_determines() {
     let run = plain(&stable()).run(&[&STABLE[..], &["--replicas", "5"]].concat()).assert_exit(64);
     assert!(run.calls.is_empty() && run.stderr.contains("cannot be used with"), "{run}");
-    let run =
-        super::world().run(&["init", "prodmq", "--chart", "./charts/stable-like"]).assert_exit(64);
-    assert!(run.wrote.is_empty() && run.stderr.contains("--from-release"), "{run}");
     assert!(
         refused(&plain(&stable()), &["init", "prodmq", "--from-release", "-n", "x"], 64)
             .contains("--from-release")

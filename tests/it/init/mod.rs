@@ -1,5 +1,6 @@
 //! `mqctl init`: the written files, existing files, and killed runs.
 
+mod chart;
 mod checks;
 mod complete_values;
 mod existing_release;
@@ -95,8 +96,9 @@ fn creates_a_profile_from_flags() {
     # version: 4.3.6                     # RabbitMQ version, 3.10 to 4.3; for other image tags, set image.tag instead
     replicas: 5                          # number of brokers, 1 to 9; use an odd number
     # resources:                         # CPU and memory of each broker
-    #   requests: {memory: 512Mi}        # reserved on the node; also cpu: 100m
-    #   limits: {memory: 1Gi}            # a broker blocks publishers at about half of this
+    #   requests: {cpu: 100m}            # reserved on the node
+    #   limits:                          # the most that a broker may use
+    #     memory: 1Gi                    # a broker blocks publishers at about half of this
     # plugins: [rabbitmq_mqtt]           # in addition to management and Prometheus; the Service gets their ports
     # configuration: heartbeat = 30      # lines of rabbitmq.conf; write several lines below `configuration: |`
     defaultQueueType: classic            # for durable queues that clients declare without a type

@@ -22,14 +22,16 @@ fn with_contexts() -> World {
 }
 
 /// Each question in order, with an answer. `\x1b[B` is the down arrow.
-const CONVERSATION: [(&str, &str); 8] = [
+const CONVERSATION: [(&str, &str); 10] = [
     ("Kube context for this profile", "\x1b[B\r"),
     ("Namespace [rabbitmq]", "shop\r"),
     ("Number of brokers (preferably odd) [3]", "5\r"),
+    ("Memory for each broker [1Gi]", "4Gi\r"),
     ("StorageClass of the volumes", "\x1b[B\r"),
     ("Size of each volume [8Gi]", "20Gi\r"),
-    ("Image tag [4.3.6-management]", "4.0.5-management\r"),
-    ("Name of the first RabbitMQ user [user]", "shop\r"),
+    ("Replicate queues by default", "\x1b[B\r"),
+    ("TLS for clients", "\x1b[B\r"),
+    ("Protect the data from scripts", "\x1b[B\r"),
     ("Continue?", "y\r"),
 ];
 
@@ -66,7 +68,7 @@ impl Talk {
 }
 
 /// Returns the active fields of the file without comments.
-fn fields(text: &str) -> Vec<&str> {
+pub fn fields(text: &str) -> Vec<&str> {
     let written = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     written.map(|line| line.split(" #").next().unwrap().trim_end()).collect()
 }
@@ -82,7 +84,7 @@ fn writes_each_answer_to_the_profile() {
         assert!(heard.contains(said), "{said}: {heard}");
     }
     let text = read(&world, FILE);
-    let expected = "format: 1\nnamespace: shop\ncontext: prod-eu1\nimage:\n  tag: 4.0.5-management\nreplicas: 5\ndefaultQueueType: classic\nstorage:\n  class: fast\n  size: 20Gi\ncredentials:\n  username: shop";
+    let expected = "format: 1\nnamespace: shop\ncontext: prod-eu1\nprotected: true\nreplicas: 5\nresources:\n  limits:\n    memory: 4Gi\ndefaultQueueType: quorum\ntls:\n  generate: true\nstorage:\n  class: fast\n  size: 20Gi";
     assert_eq!(fields(&text).join("\n"), expected, "{heard}");
     world.run(&["plan", "prodmq"]).assert_exit(0);
 }
@@ -92,7 +94,7 @@ fn enter_accepts_each_default() {
     let world = with_contexts();
     let mut talk = Talk::begin(&world, &["init"]);
     talk.answer("Name of the profile and of the Helm release [rabbitmq]", "prodmq\r");
-    CONVERSATION[..7].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
+    CONVERSATION[..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert_eq!(
@@ -112,9 +114,10 @@ fn explains_a_question_and_goes_back_after_a_warning() {
     talk.hear("3 brokers survive one failure");
     talk.answer(CONVERSATION[2].0, "2\r");
     talk.hear("warning: 2 brokers tolerate no more failures than 1");
-    talk.answer(CONVERSATION[4].0, "<\r");
+    talk.answer(CONVERSATION[3].0, "<\r");
     talk.answer(CONVERSATION[2].0, "\r");
-    CONVERSATION[4..7].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
+    talk.answer(CONVERSATION[3].0, "\r");
+    CONVERSATION[5..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert_eq!(code, 0, "{heard}");
@@ -141,11 +144,16 @@ fn skips_questions_answered_by_flags() {
     ];
     let mut talk =
         Talk::begin(&world, &[&["init", "prodmq", "--username", "shop"], &flags[..]].concat());
-    talk.answer("Image tag [4.3.6-management]", "\r");
+    // A single broker can't replicate queues.
+    for prompt in ["Memory for each broker", "TLS for clients", "Protect the data from scripts"] {
+        talk.answer(prompt, "\r");
+    }
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert_eq!(code, 0, "{heard}");
-    assert!(!heard.contains("Namespace [") && !heard.contains("Kube context"), "{heard}");
+    for skipped in ["Namespace [", "Kube context", "Replicate queues"] {
+        assert!(!heard.contains(skipped), "{heard}");
+    }
 }
 
 #[test]
@@ -222,7 +230,7 @@ fn answering_no_changes_nothing() {
     let world = with_contexts();
     let before = world.files();
     let mut talk = Talk::begin(&world, &["init", "prodmq"]);
-    CONVERSATION[..7].iter().for_each(|(prompt, answer)| talk.answer(prompt, answer));
+    CONVERSATION[..9].iter().for_each(|(prompt, answer)| talk.answer(prompt, answer));
     talk.answer("Continue?", "n\r");
     let (heard, code) = talk.end();
     assert_eq!(code, 1, "{heard}");
@@ -235,7 +243,7 @@ fn shows_the_difference_to_an_existing_profile() {
     world.profile("prodmq", &format!("{PROFILE}replicas: 5\n"));
     for (answer, kept) in [("n\r", true), ("y\r", false)] {
         let mut talk = Talk::begin(&world, &["init", "prodmq"]);
-        CONVERSATION[1..7].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
+        CONVERSATION[1..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
         talk.hear("-replicas: 5");
         talk.answer("Continue?", answer);
         let (heard, code) = talk.end();
@@ -259,7 +267,7 @@ fn asks_questions_without_a_cluster() {
     let mut talk = Talk::begin(&world, &["init", "prodmq"]);
     talk.answer(CONVERSATION[0].0, "\x1b[B\x1b[B\r");
     talk.hear("warning: cannot read the cluster");
-    CONVERSATION[1..7].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
+    CONVERSATION[1..9].iter().for_each(|(prompt, _)| talk.answer(prompt, "\r"));
     talk.answer("Continue?", "y\r");
     let (heard, code) = talk.end();
     assert_eq!(

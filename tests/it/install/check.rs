@@ -4,7 +4,8 @@ use insta::assert_snapshot;
 use serde_json::json;
 
 use crate::harness::objects::named;
-use crate::harness::world::World;
+use crate::harness::world::{PROFILE, World};
+use crate::plan::lint::manifest;
 
 const REVIEW: &str = "kubectl * create *SelfSubjectAccessReview*";
 const DRY_RUN: &str = "kubectl * --dry-run=server *";
@@ -116,4 +117,52 @@ fn accepts_a_helm_version_with_two_build_suffixes() {
     let world = with_storage(World::new());
     world.respond("helm version*", 0, "v4.2.0+conda-forge+g3e5ed4b\n", "");
     assert!(world.run(&["check"]).assert_exit(0).stdout.contains("helm 4.2,"));
+}
+
+#[test]
+fn lists_what_production_needs_until_the_fixes_are_in_the_profile() {
+    let world = with_storage(World::new());
+    let render = |memory: &str| {
+        world.write("cluster/template", &manifest("builtin").replace("1Gi", memory));
+    };
+
+    render("1Gi");
+    world.profile("prodmq", &format!("{PROFILE}replicas: 1\n"));
+    let run = world.run(&["check", "prodmq"]).assert_exit(0);
+    assert_snapshot!(run.output(), @"
+    $ mqctl check prodmq   [exit 0]
+    test / rabbitmq / prodmq
+    tools         passed    helm 3.19, kubectl 1.34, Kubernetes 1.34
+    namespace     passed    the installation creates `rabbitmq`
+    permissions   passed    you have all 25 permissions for an installation
+    storage       passed    StorageClass `standard` exists
+    admission     passed    a dry run in namespace `default` accepts all objects
+    references    passed    no object that the pods refer to is missing
+
+    Before you use this profile in production:
+      - with a single broker, every restart is an outage
+        fix: replicas: 3
+      - queues aren't replicated unless their clients ask for a quorum queue
+        fix: defaultQueueType: quorum
+      - each broker has 1Gi of memory, but RabbitMQ recommends at least 4Gi
+        fix: resources: {limits: {memory: 4Gi}}
+      - clients send their passwords and messages without TLS
+        fix: tls: {generate: true}
+      - backups have nowhere to go
+        fix: backup: {repository: ../backups}
+      - a script can delete the data without asking anyone
+        fix: protected: true
+      - commands act on whichever kube context happens to be current
+        fix: context: test
+      - a newer mqctl may have a newer default version of RabbitMQ
+        fix: version: 4.3.6
+
+    passed · next: mqctl install prodmq
+    ");
+
+    let fixes = run.stdout.lines().filter_map(|line| line.trim().strip_prefix("fix: "));
+    world.profile("prodmq", &format!("{PROFILE}{}\n", fixes.collect::<Vec<_>>().join("\n")));
+    render("4Gi");
+    let report = world.run(&["check", "prodmq", "-o", "json"]).assert_exit(0).json();
+    assert_eq!(report["productionGaps"], json!([]));
 }

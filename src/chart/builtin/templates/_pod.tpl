@@ -36,10 +36,18 @@ affinity:
             matchLabels:
               {{- include "mqctl-rabbitmq.selector" . | nindent 14 }}
   {{- end }}
-{{- with .Values.topologySpreadConstraints }}
 topologySpreadConstraints:
-  {{- toYaml . | nindent 2 }}
-{{- end }}
+  {{- if .Values.topologySpreadConstraints }}
+  {{- toYaml .Values.topologySpreadConstraints | nindent 2 }}
+  {{- else }}
+  - maxSkew: 1
+    topologyKey: topology.kubernetes.io/zone
+    # A node without a zone still takes the pod.
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels:
+        {{- include "mqctl-rabbitmq.selector" . | nindent 8 }}
+  {{- end }}
 initContainers:
   {{- include "mqctl-rabbitmq.startGate" . | nindent 2 }}
   {{- range .Values.initContainers }}
@@ -86,7 +94,7 @@ volumes:
   securityContext:
     {{- toYaml .Values.securityContext | nindent 4 }}
   resources:
-    {{- toYaml .Values.resources | nindent 4 }}
+    {{- include "mqctl-rabbitmq.resources" . | nindent 4 }}
   volumeMounts:
     - {name: scripts, mountPath: /mqctl/scripts, readOnly: true}
     - {name: hold, mountPath: /mqctl/hold, readOnly: true}
@@ -113,7 +121,7 @@ volumes:
   securityContext:
     {{- toYaml .Values.securityContext | nindent 4 }}
   resources:
-    {{- toYaml .Values.resources | nindent 4 }}
+    {{- include "mqctl-rabbitmq.resources" . | nindent 4 }}
   volumeMounts:
     - {name: scripts, mountPath: /mqctl/scripts, readOnly: true}
     - {name: home, mountPath: /mqctl/home, readOnly: true}
@@ -172,7 +180,7 @@ volumes:
   securityContext:
     {{- toYaml .Values.securityContext | nindent 4 }}
   resources:
-    {{- toYaml .Values.resources | nindent 4 }}
+    {{- include "mqctl-rabbitmq.resources" . | nindent 4 }}
   volumeMounts:
     - {name: data, mountPath: /var/lib/rabbitmq}
     - {name: config, mountPath: /etc/rabbitmq, readOnly: true}
@@ -265,6 +273,15 @@ volumes:
     secretName: {{ . | quote }}
     defaultMode: 288 # 0440
 {{- end }}
+{{- end }}
+
+{{/* Kubernetes would fill in the same memory request, but only in the pod. Policies also check the StatefulSet. */}}
+{{- define "mqctl-rabbitmq.resources" -}}
+{{- $resources := deepCopy (.Values.resources | default dict) -}}
+{{- with ($resources.limits).memory -}}
+{{- $_ := set $resources "requests" (merge ($resources.requests | default dict) (dict "memory" .)) -}}
+{{- end -}}
+{{- toYaml $resources -}}
 {{- end }}
 
 {{/* The longest wait of the preStop hook in seconds. The default leaves the broker a fifth of the grace period to stop,

@@ -12,7 +12,7 @@ metadata:
 spec:
   replicas: {{ int .Values.replicas }}
   image: {{ include "mqctl-rabbitmq.image" . | quote }}
-  resources: {{ include "mqctl-rabbitmq.quantities" .Values.resources }}
+  resources: {{ include "mqctl-rabbitmq.quantities" (include "mqctl-rabbitmq.resources" . | fromYaml) }}
   terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
   # The init container await-dns replaces this fixed delay.
   delayStartSeconds: 0

@@ -62,7 +62,8 @@ pub(super) fn run(context: &Context, release: &Release, name: &str) -> Result<Ex
     let retired = [(SecretKind::Password, old.fingerprint())];
     let mut steps = Vec::from_iter(retire(release, &state, &retired));
     steps.extend(user_passwords::store(release, &state, &generated));
-    steps.extend(user_steps::write_changed(slice::from_ref(user), &passwords, Some(&report))?);
+    let (users, administrator) = (slice::from_ref(user), &release.profile.credentials.username);
+    steps.extend(user_steps::write_changed(users, &passwords, administrator, Some(&report))?);
     steps.extend(write_binding);
 
     let mut plan = Plan {

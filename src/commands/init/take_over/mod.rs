@@ -5,9 +5,10 @@ use std::path::Path;
 
 use anyhow::Result;
 
+use super::chart::NamedChart;
 use super::{InitArgs, draft, may_replace, questions};
 use crate::chart::lookup::{ChartLookup, LookupPolicy};
-use crate::chart::{self, ChartLocation, ChartRef, ChartRequest, LookupError};
+use crate::chart::{ChartRef, ChartRequest, LookupError};
 use crate::context::Context;
 use crate::error::code::ErrorCode;
 use crate::error::exit_code::ExitCode;
@@ -21,7 +22,7 @@ use crate::operations::credentials::adopt::AdoptionRequest;
 use crate::operations::credentials::read_to_rotate;
 use crate::operations::profile_file::create::read_files;
 use crate::profile::draft::InitAnswers;
-use crate::profile::{Profile, Release, relative_to_profile};
+use crate::profile::{Profile, Release};
 use crate::system::secret::SecretStore;
 use crate::system::units::ReleaseName;
 use crate::system::{secrets_file, yaml};
@@ -37,15 +38,6 @@ pub mod planner;
 pub(crate) mod refusals;
 pub(crate) mod restore;
 mod to_profile;
-
-/// The chart that the user has named for the release.
-struct NamedChart {
-    /// The reference for the profile. A path in it begins at the profile's folder.
-    reference: String,
-    /// The path from the current folder, if that is another one. Helm needs it, because the
-    /// profile's folder may not exist yet.
-    from_here: Option<ChartLocation>,
-}
 
 pub(super) fn run(
     args: &InitArgs,
@@ -219,20 +211,7 @@ fn named_chart(
             return Err(failure.hint(snapshot.chart_hint()).into());
         }
     };
-    Ok(locate_chart(typed, profile))
-}
-
-fn locate_chart(mut typed: String, profile: &Path) -> NamedChart {
-    // Shell completion leaves out the `./` before a chart folder. Helm, too, prefers such a folder
-    // to a repository of the same name.
-    let is_path = ["./", "../", "/"].iter().any(|prefix| typed.starts_with(prefix));
-    if !is_path && chart::describe(Path::new(&typed)).is_ok() {
-        typed.insert_str(0, "./");
-    }
-
-    let reference = relative_to_profile(profile, &typed);
-    let from_here = (reference != typed).then(|| ChartLocation::Local(typed.into()));
-    NamedChart { reference, from_here }
+    Ok(NamedChart::new(typed, profile))
 }
 
 /// Fetches the credentials from the Secret that the chart created, or from the one that its pods

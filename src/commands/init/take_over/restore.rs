@@ -7,9 +7,9 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use super::locate_chart;
 use super::refusals::refusal;
 use crate::chart::lookup::LookupPolicy;
+use crate::commands::init::chart::NamedChart;
 use crate::commands::init::{InitArgs, may_replace};
 use crate::context::Context;
 use crate::engine::{Plan, Step};
@@ -115,5 +115,5 @@ fn with_target(
 
     let Some(chart) = &args.chart else { return Some(text) };
     let key: &[&str] = if fields["chart"].is_string() { &["chart"] } else { &["chart", "ref"] };
-    edit::with_field(&text, key, locate_chart(chart.clone(), path).reference.into())
+    edit::with_field(&text, key, NamedChart::new(chart.clone(), path).reference.into())
 }

@@ -16,6 +16,7 @@ use crate::kube::target::Target;
 use crate::live::credentials::users::UserState;
 use crate::operations::credentials::user_passwords;
 use crate::operations::deploy::release_change::ReleaseChange;
+use crate::profile::Profile;
 use crate::rabbitmq::BrokerStatus;
 use crate::rabbitmq::broker::Call;
 use crate::rabbitmq::connections::{ClientFilter, may_restrict};
@@ -33,7 +34,8 @@ pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
     };
 
     let mut steps = user_passwords::store(release, state, generated);
-    steps.extend(write_changed(&release.profile.users, passwords, report.as_ref().ok())?);
+    let Profile { users, credentials, .. } = &release.profile;
+    steps.extend(write_changed(users, passwords, &credentials.username, report.as_ref().ok())?);
     Ok(steps)
 }
 
@@ -45,6 +47,7 @@ pub(crate) fn write(change: &ReleaseChange<'_>) -> Result<Vec<Step>, Failure> {
 pub(crate) fn write_changed(
     desired: &[ApplicationUser],
     passwords: &Arc<Passwords>,
+    administrator: &str,
     report: Option<&UserReport>,
 ) -> Result<Option<Step>, Failure> {
     let target = &passwords.target;
@@ -53,7 +56,8 @@ pub(crate) fn write_changed(
         return Err(failure.hint(problem.hint(target)));
     }
 
-    let mut effects = report.map_or_else(Vec::new, |report| new_vhosts(desired, report));
+    let mut effects =
+        report.map_or_else(Vec::new, |report| new_vhosts(desired, administrator, report));
     let mut changed = Vec::new();
     for user in desired {
         let lines = describe_user(user, report, &users::owner_tag(target));
@@ -78,7 +82,7 @@ pub(crate) fn write_changed(
     let step = Step::new(impact, title, "needs no restart")
         .because("this can lock clients out")
         .effects(effects)
-        .action(WriteUsers(users::write(&changed, passwords)))
+        .action(WriteUsers(users::write(&changed, passwords, administrator)))
         .done(format!("users written: {}", names.join(", ")));
     Ok(Some(step))
 }
@@ -168,12 +172,17 @@ pub(crate) fn has_desired_access(
     })
 }
 
-fn new_vhosts(desired: &[ApplicationUser], report: &UserReport) -> Vec<String> {
+fn new_vhosts(
+    desired: &[ApplicationUser],
+    administrator: &str,
+    report: &UserReport,
+) -> Vec<String> {
     let lines: BTreeSet<String> = desired
         .iter()
         .flat_map(|user| &user.permissions)
-        .filter(|permission| !report.vhosts.contains(&permission.vhost))
-        .map(|permission| format!("+ virtual host `{}`", permission.vhost))
+        .map(|permission| &permission.vhost)
+        .filter(|vhost| !report.vhosts.contains(vhost))
+        .map(|vhost| format!("+ virtual host `{vhost}`, with full access for `{administrator}`"))
         .collect();
     lines.into_iter().collect()
 }

@@ -1,0 +1,93 @@
+//! `mqctl init --chart` for a new release.
+
+use insta::assert_snapshot;
+
+use crate::charts::external::CHARTS;
+use crate::harness::world::World;
+use crate::init::{FILE, read, world};
+
+const INIT: [&str; 4] = ["init", "prodmq", "--yes", "--chart"];
+
+fn settings(world: &World) -> String {
+    let text = read(world, FILE);
+    let fields = crate::init::questions::fields(&text);
+    fields.join("\n")
+}
+
+#[test]
+fn every_known_chart_installs_without_editing() {
+    for family in ["stable", "bitnami", "cloudpirates", "groundhog2k"] {
+        let world = world();
+        std::os::unix::fs::symlink(CHARTS, world.path("work/charts")).unwrap();
+
+        let chart = format!("charts/{family}-like");
+        world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
+        assert!(settings(&world).contains(&format!("ref: ../{chart}")), "{}", settings(&world));
+        world.run(&["check", "prodmq", "--offline"]).assert_exit(0);
+
+        let again = world.run(&[&INIT[..], &[&chart]].concat()).assert_exit(0);
+        assert!(again.stdout.contains("is up to date"), "{again}");
+    }
+}
+
+fn with_public_chart(tag: &str) -> World {
+    let world = world();
+    world.write("shown.chart", "apiVersion: v2\nname: rabbitmq\nversion: 16.0.16\n");
+
+    let values = std::fs::read_to_string(format!("{CHARTS}/bitnami-like/values.yaml")).unwrap();
+    let image = format!("bitnami/rabbitmq, tag: {tag}");
+    world.write("shown.values", &values.replace("library/rabbitmq, tag: 4.0.5-management", &image));
+    world
+}
+
+#[test]
+fn a_public_chart_gets_the_tested_version_and_an_image_that_exists() {
+    let world = with_public_chart("4.1.3-debian-12-r1");
+    let run = world.run(&[&INIT[..], &["bitnami/rabbitmq"]].concat()).assert_exit(0);
+
+    assert!(run.calls.iter().any(|call| call.fits("helm show chart * 16.0.16*")), "{run}");
+    assert_snapshot!(settings(&world), @"
+    format: 1
+    namespace: rabbitmq
+    chart:
+      ref: bitnami/rabbitmq
+      version: 16.0.16
+    image:
+      repository: bitnamilegacy/rabbitmq
+      tag: 4.1.3-debian-12-r1
+    defaultQueueType: classic
+    ");
+}
+
+#[test]
+fn refuses_a_chart_whose_image_is_too_old_unless_a_flag_replaces_it() {
+    let world = with_public_chart("3.8.2-debian-10-r30");
+    let init = [&INIT[..], &["bitnami/rabbitmq"]].concat();
+
+    let run = world.run(&init).assert_exit(64);
+    run.assert_unchanged();
+    assert_snapshot!(run.output(), @"
+    $ mqctl init prodmq --yes --chart bitnami/rabbitmq   [exit 64]
+    error: `--chart`: its default image tag is `3.8.2-debian-10-r30`, but mqctl needs RabbitMQ 3.10 or later; nothing was changed
+    hint: add --image-tag with a newer tag of `bitnamilegacy/rabbitmq`
+    ");
+    world.run(&[&init[..], &["--image-tag", "3.13.7"]].concat()).assert_exit(0);
+}
+
+#[test]
+fn refuses_a_missing_or_unknown_chart() {
+    let world = world();
+    std::os::unix::fs::symlink(CHARTS, world.path("work/charts")).unwrap();
+
+    let output = ["./nowhere", "charts/unknown-like", "bitnami"]
+        .map(|chart| world.run(&[&INIT[..], &[chart]].concat()).assert_exit(64).output());
+    assert_snapshot!(output.join(""), @"
+    $ mqctl init prodmq --yes --chart ./nowhere   [exit 64]
+    error: `--chart`: no chart found: cannot read `./nowhere/Chart.yaml`: No such file or directory (os error 2); nothing was changed
+    $ mqctl init prodmq --yes --chart charts/unknown-like   [exit 64]
+    error: `--chart`: mqctl does not recognize the values of this chart; nothing was changed
+    hint: for a modified copy of a known chart, write a profile with `chart.dialect`
+    $ mqctl init prodmq --yes --chart bitnami   [exit 64]
+    error: `--chart`: expected builtin, operator, REPO/CHART, oci://HOST/CHART, or a path such as ./charts/rabbitmq, found `bitnami`; did you mean `bitnami/rabbitmq`?; nothing was changed
+    ");
+}
