@@ -17,8 +17,9 @@ use crate::ui::output;
 
 /// Copy the volume of each broker while it is stopped
 ///
-/// Stops one broker at a time, so that quorum queues and streams keep serving. The classic queues of
-/// a broker are away during its copy, and lose their transient messages, as in any restart.
+/// Stops one broker at a time, so that quorum queues and streams keep serving. While a broker is
+/// being copied, its classic queues are unavailable. They lose their transient messages, as in any
+/// restart.
 ///
 /// Refuses a release that isn't healthy, unless its only problem is a disk or memory alarm. Whatever
 /// --keep says, the last verified backup stays, and so does the last one from before a loss of data.

@@ -26,7 +26,7 @@ pub(crate) mod verify;
 
 /// Back up and restore the brokers with their messages
 ///
-/// A backup is a copy of each broker's files. It lies in a folder, or in a restic repository.
+/// A backup is a copy of each broker's files. It's stored in a directory or a restic repository.
 /// restic reads its password and the keys of S3 from its usual environment variables.
 #[derive(Debug, Args)]
 #[command(after_help = "\

@@ -7,7 +7,7 @@
 
 
 %% `Selection` is `none`, `all`, `active` for the queues with messages or consumers, `notable` for these and the queues
-%% with limits or a dead-letter exchange, or `#{named}`. Each broker includes the queues of the brokers that are away.
+%% with limits or a dead-letter exchange, or `#{named}`. Each broker includes the queues of the brokers that are down.
 -spec select(binary() | map()) -> map().
 select(<<"none">> = Selection) ->
     #{selection => Selection, count => 0, records => #{}, asked => []};

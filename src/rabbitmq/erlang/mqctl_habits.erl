@@ -28,7 +28,7 @@ public_value(["classic_queue", "default_version"], Value) -> text(Value);
 public_value(_Key, _Value) -> <<>>.
 
 
-%% Each broker reports its own queues, and those of the brokers that are away.
+%% Each broker reports its own queues, and those of the brokers that are down.
 of_queues() ->
     All = mqctl_queues:all(),
     Guards = [ {'=/=', '$1', Peer} || Peer <- nodes() ],
